@@ -25,7 +25,7 @@ import results
 from twin import TIMEOUT_S, delayed
 
 from blackstart.copies.twin.blocks import DiskBlockCache
-from blackstart.copies.twin.emulator import X86, QemuBuild
+from blackstart.copies.twin.emulator import X86, QemuInstallation
 from blackstart.copies.twin.guests import images, proxmox, sibling
 from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
 from blackstart.copies.twin.host import HostHardwareProfile
@@ -53,7 +53,7 @@ class LocalMachine(TwinVm):
         yield overlay
 
 
-def boot(kind: type[TwinVm], emulator: QemuBuild, server: SshTarget, image: Path) -> float:
+def boot(kind: type[TwinVm], emulator: QemuInstallation, server: SshTarget, image: Path) -> float:
     """Return the seconds from the first command on the hypervisor to the guest's open port."""
     config = f"memory: {demo.MEMORY_MIB}\nvirtio0: {image}\nnet0: virtio={MAC}\n"
     vm, began = proxmox.parse("100", config), time.monotonic()

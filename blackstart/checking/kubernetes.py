@@ -33,7 +33,7 @@ _KUBELETS = re.compile(r"(k3s|rke2|kubelet|k0s|snap\.microk8s).*\.service")
 _NO_DATA = re.compile(r"/(tmp|run|dev|var/(tmp|run|log|cache))/|.*\.(pid|lock|log|out|err|sock)$")
 
 
-class KubernetesRisk(NamedTuple):
+class KubernetesWorkloadRisk(NamedTuple):
     """What would go wrong with an ``item``, such as a workload, and the fix."""
 
     item: str
@@ -79,7 +79,7 @@ def expect_no_kubernetes_risks(
     host: str,
     host_boot_facts: BootFactsByHost,
     host_states: Mapping[str, HostState],
-    find: Callable[[KubernetesNode], Iterator[KubernetesRisk]],
+    find: Callable[[KubernetesNode], Iterator[KubernetesWorkloadRisk]],
 ) -> None:
     """Fail the check with the risks on a host's Kubernetes nodes; skip it if the host has none."""
     if not host_states:
@@ -106,51 +106,57 @@ def expect_no_kubernetes_risks(
         pytest.skip("no Kubernetes node was read on this host")
 
 
-def find_unstartable_pods(node: KubernetesNode) -> Iterator[KubernetesRisk]:
+def find_unstartable_pods(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the pods that are certain not to run after a reboot."""
     for workload, pod in node.pods:
         start = f"{_title(workload)} would not start again"
         if pod.missing:
             problem = f"{start} without {' and '.join(pod.missing)}, which it requires"
-            yield KubernetesRisk(
+            yield KubernetesWorkloadRisk(
                 workload, problem, f"restore that, or {node.edit_command(workload)}"
             )
         if "/pod/" in workload and not pod.is_restarted:
             problem = f"{start}: it has no controller, and its restart policy is not Always"
-            yield KubernetesRisk(workload, problem, f"replace the pod {pod.name} with a Deployment")
+            yield KubernetesWorkloadRisk(
+                workload, problem, f"replace the pod {pod.name} with a Deployment"
+            )
     for workload, _, container in node.containers():
         if container.pull_policy == "Never" and _lacks_image(container):
             problem = f"{_title(workload)} may not pull {container.image}, and its node lacks that"
-            yield KubernetesRisk(workload, problem, f"import the image {container.image} again")
+            yield KubernetesWorkloadRisk(
+                workload, problem, f"import the image {container.image} again"
+            )
 
 
 def _lacks_image(container: PodContainer) -> bool:
     return container.is_image_missing and (container.age_s or 0) > LISTED_AFTER_S
 
 
-def find_containers_needing_registry(node: KubernetesNode) -> Iterator[KubernetesRisk]:
+def find_containers_needing_registry(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the containers that start only if their registry answers."""
     for workload, _, container in node.containers():
         start = f"{_title(workload)} must pull image {container.image} to start"
         if container.pull_policy == "Always":
             fix = f"set imagePullPolicy: IfNotPresent; {node.edit_command(workload)}"
-            yield KubernetesRisk(workload, f"{start} (imagePullPolicy: Always)", fix)
+            yield KubernetesWorkloadRisk(workload, f"{start} (imagePullPolicy: Always)", fix)
         elif container.pull_policy != "Never" and _lacks_image(container):
             fix = f"pull or import {container.image} on {node.cluster.node}"
-            yield KubernetesRisk(workload, f"{start}, because its node lacks it", fix)
+            yield KubernetesWorkloadRisk(workload, f"{start}, because its node lacks it", fix)
 
 
-def find_bare_pods(node: KubernetesNode) -> Iterator[KubernetesRisk]:
+def find_bare_pods(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the pods that the kubelet restarts, but that nothing replaces."""
     for workload, pod in node.pods:
         if "/pod/" in workload and pod.is_restarted:
             problem = f"{_title(workload)} has no controller, so a drain or an eviction ends it"
-            yield KubernetesRisk(workload, problem, f"replace the pod {pod.name} with a Deployment")
+            yield KubernetesWorkloadRisk(
+                workload, problem, f"replace the pod {pod.name} with a Deployment"
+            )
 
 
 def find_data_outside_volumes(
     node: KubernetesNode, *, of_databases: bool
-) -> Iterator[KubernetesRisk]:
+) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the directories outside any volume in which a container writes files."""
     for workload, key, container in node.containers():
         owner, mounted = f"container {key}", [*container.volumes, *container.disposable]
@@ -163,7 +169,7 @@ def find_data_outside_volumes(
         is_database = _runs_database(node.state, owner) and any(is_open for _, is_open in unsaved)
         if unsaved and is_database == of_databases and not is_platform(workload):
             directory = posixpath.dirname(min((path for path, _ in unsaved), key=len))
-            yield KubernetesRisk(
+            yield KubernetesWorkloadRisk(
                 workload,
                 f"{_title(workload)} keeps {'its database' if is_database else 'files'} in "
                 f"{directory}, which is on no volume, so a reboot discards that",
@@ -193,24 +199,24 @@ def _written_files(state: HostState, owner: str) -> Iterator[tuple[str, bool]]:
             yield posixpath.join(server.path, "*"), server.engine != "Redis"
 
 
-def find_edits_that_k3s_reverts(node: KubernetesNode) -> Iterator[KubernetesRisk]:
+def find_edits_that_k3s_reverts(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the edits that k3s undoes at its next start."""
     for edit in node.cluster.edits:
         if edit.manifest in edit.item:
             problem = f"k3s overwrites {edit.item} at its next start"
         else:
             problem = f"k3s reverts the edit of {edit.item} at its next start, from {edit.manifest}"
-        yield KubernetesRisk(edit.manifest, problem, edit.remedy)
+        yield KubernetesWorkloadRisk(edit.manifest, problem, edit.remedy)
 
 
-def find_node_name_change(node: KubernetesNode) -> Iterator[KubernetesRisk]:
+def find_node_name_change(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:
     """Yield the node if its kubelet would register under another name."""
     name, names = node.cluster.node, node.cluster.host_names
     system = node.state.system.value
     # A container's manager, and not its /etc/hostname, may name it at each start.
     is_managed = system is not None and system.container and name in names
     if names and names[-1] != name and not is_managed:
-        yield KubernetesRisk(
+        yield KubernetesWorkloadRisk(
             name,
             f"the hostname is {names[-1]}, so the Kubernetes node {name} would return under that "
             "name, without its pods and local volumes",

@@ -22,7 +22,7 @@ from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default
 from blackstart.drivers.maas.api import MaasApiClient, parse_key
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.proxmox.access import fix_for_auth_error
 from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.drivers.proxmox.survey import survey
@@ -370,7 +370,7 @@ def _survey_maas(server: _ApiConnectionOptions, *, alone: bool = False) -> Disco
         remarks.append(f"the reserved addresses in MAAS could not be read: {held.error}")
     version = facts.version.value.text if facts.version.value else "of an unknown version"
     reserved = reserved_by_mac(held.value or ())
-    services = find_maas_services(facts, host, DnsResolver(), local_interface_to)
+    services = find_maas_services(facts, host, DnsQueryClient(), local_interface_to)
     return DiscoveredMaas(
         section, host, reserved, tuple(remarks), version, nodes.value or (), services
     )

@@ -28,7 +28,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.host_speed import measure_hosts
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalCommandRunner
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
@@ -546,7 +546,7 @@ def _query_servers(
     hosts: DiscoveredHosts, servers: list[str]
 ) -> dict[str, dict[str, tuple[str, ...]]]:
     """Look up the hosts' names on each server, leaving out those that do not respond."""
-    domain, lookup = hosts.most_common_domain.value, DnsResolver()
+    domain, lookup = hosts.most_common_domain.value, DnsQueryClient()
     if domain is None or not servers:
         return {}
     names = {f"{host.name}.{domain}": family(host.address) for host in hosts.found}
@@ -560,7 +560,7 @@ def _query_servers(
 
 
 def _look_up_names(
-    lookup: DnsResolver, server: str, names: Mapping[str, int | None]
+    lookup: DnsQueryClient, server: str, names: Mapping[str, int | None]
 ) -> dict[str, tuple[str, ...]]:
     """Look up names on one DNS server. Raises ``Unreachable`` if it does not respond."""
     found: dict[str, tuple[str, ...]] = {}

@@ -26,7 +26,7 @@ from blackstart.drivers.base import (
 )
 from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
 from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
-from blackstart.drivers.hypervisor import ClusterDrivers, DriverContext
+from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
 from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver, IpmiRecorderFactory
 from blackstart.drivers.k3s import K3sClient
@@ -34,7 +34,7 @@ from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.maas.api import MaasApiClient, parse_key
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.null_drivers import NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
 from blackstart.drivers.practice_ups import EmulatedUpsDriver
@@ -102,8 +102,8 @@ def connect(
             login = inventory.ssh_of(next(iter(here))) or SshAccess()
             runner = LocalCommandRunner(here, over_ssh, local_sudo(login))
         tunnels = tunnels_of(inventory, over_ssh)
-        names, certificates = DnsResolver(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
-        wires = DriverContext(inventory, runner, clock, references, stack, reachability)
+        names, certificates = DnsQueryClient(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
+        wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
         down = _find_down_endpoints(wires, purpose) if purpose else {}
         with reachability.marked_down(down):
             is_measured = purpose is not None and inventory.rack is None
@@ -195,7 +195,7 @@ def connect(
         )
 
 
-def _find_down_endpoints(wires: DriverContext, purpose: Purpose) -> Mapping[str, DriverError]:
+def _find_down_endpoints(wires: DriverDependencies, purpose: Purpose) -> Mapping[str, DriverError]:
     greetings = _all_connection_tests(wires, connect_all(wires).cluster)
     down = find_silent_endpoints(greetings)
     if down and purpose == "drills":  # a host may just be busy
@@ -208,7 +208,7 @@ def _raise(error: DriverError) -> None:
 
 
 def _all_connection_tests(
-    wires: DriverContext, cluster: ClusterDrivers | None
+    wires: DriverDependencies, cluster: ClusterDrivers | None
 ) -> dict[str, Callable[[], object]]:
     return {
         **_ssh_connection_tests(wires.inventory, wires.runner),
@@ -223,14 +223,14 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
     with ExitStack() as stack:
         runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
         maas = _create_maas_api(inventory, references, stack)
-        wires = DriverContext(inventory, runner, SystemClock(), references, stack)
+        wires = DriverDependencies(inventory, runner, SystemClock(), references, stack)
         yield EndpointDrivers(
             inventory=inventory,
             runner=runner,
             power=_create_power_control(
                 inventory, references, _ipmi_endpoints(inventory, references)
             ),
-            names=DnsResolver(tunnels=tunnels_of(inventory, runner)),
+            names=DnsQueryClient(tunnels=tunnels_of(inventory, runner)),
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()

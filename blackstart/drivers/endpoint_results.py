@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from blackstart.drivers.https import NoTls
+from blackstart.drivers.https import PortWithoutTlsError
 from blackstart.drivers.ssh.connection import LoginRefused
 from blackstart.errors import DriverError, TimedOut, Unreachable, Untrusted
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
@@ -24,7 +24,7 @@ def misconfigured_result(thing: str, said: str, fix: str) -> ConnectivityResult:
 
 def result_for_error(thing: str, error: DriverError, fix: str = "") -> ConnectivityResult:
     """Build the result for an error: "wrong" if the endpoint refused, "away" if it is silent."""
-    refusing = isinstance(error, LoginRefused | Untrusted | NoTls)
+    refusing = isinstance(error, LoginRefused | Untrusted | PortWithoutTlsError)
     away = isinstance(error, Unreachable | TimedOut) and not refusing
     return ConnectivityResult(
         thing=thing,

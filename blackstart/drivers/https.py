@@ -52,7 +52,7 @@ _CONNECTIONS = 32
 _ReadTimeout = urllib3.exceptions.ReadTimeoutError
 
 
-class NoTls(Unreachable):
+class PortWithoutTlsError(Unreachable):
     """The port answers but does not speak TLS; no request was sent."""
 
 
@@ -74,19 +74,19 @@ class ConnectionErrorCause(str):
         return cause
 
 
-class TooLarge(requests.RequestException):
+class ResponseTooLargeError(requests.RequestException):
     """The response body exceeds ``MAX_BYTES``; its connection cannot be reused."""
 
 
 def read_body(chunks: Iterable[bytes]) -> bytes:
-    """Join the chunks of a response body. Raises ``TooLarge`` beyond ``MAX_BYTES``."""
+    """Join the chunks of a response body. Raises ``ResponseTooLargeError`` beyond ``MAX_BYTES``."""
     parts: list[bytes] = []
     size = 0
     for chunk in chunks:
         parts.append(chunk)
         size += len(chunk)
         if size > MAX_BYTES:
-            raise TooLarge(f"the response is larger than {MAX_BYTES >> 20} MiB")
+            raise ResponseTooLargeError(f"the response is larger than {MAX_BYTES >> 20} MiB")
     return b"".join(parts)
 
 
@@ -148,7 +148,10 @@ class SizeLimitedHttpAdapter(HTTPAdapter):
         self.poolmanager.pool_classes_by_scheme = pools
 
     def send(self, *args: Any, **settings: Any) -> requests.Response:
-        """Send a request and read the whole response body. May also raise ``TooLarge``."""
+        """Send a request and read the whole response body.
+
+        May also raise ``ResponseTooLargeError``.
+        """
         response = super().send(*args, **settings)
         try:
             response._content = read_body(response.iter_content(CHUNK))
@@ -324,7 +327,7 @@ def to_driver_error(
     """Convert a connection error to a ``DriverError``, quoting the OS or OpenSSL if possible."""
     kind: type[DriverError] = Unreachable
     match error:
-        case TooLarge():
+        case ResponseTooLargeError():
             kind, words = Rejected, str(error)
         case requests.exceptions.SSLError():
             kind, words = error_class_for(root_cause(error)), describe_tls_failure(error, declared)
@@ -377,9 +380,9 @@ def trust_store(ca: Path | None) -> str:
 
 
 def error_class_for(cause: ConnectionErrorCause) -> type[Unreachable]:
-    """Choose the exception class for a connection error: ``Untrusted``, ``NoTls`` or generic."""
+    """Choose the exception class that describes a connection error best."""
     if cause.code == "no_tls":
-        return NoTls
+        return PortWithoutTlsError
     return Untrusted if cause.code in ("unverified", "not_pinned") else Unreachable
 
 

@@ -44,7 +44,7 @@ class SecretResolver(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class DriverContext:
+class DriverDependencies:
     """The dependencies that a driver is built from. ``closing`` collects its cleanup callbacks."""
 
     inventory: Inventory
@@ -83,10 +83,10 @@ class HypervisorDriver(ABC):
     """Path patterns by which discovery recognises a host with this hypervisor."""
 
     @abstractmethod
-    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
+    def connect(self, wires: DriverDependencies) -> HypervisorDriverSet | None:
         """Build the drivers without connecting; ``None`` if the site lacks this hypervisor."""
 
-    def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:  # noqa: ARG002
+    def doctor_tests(self, wires: DriverDependencies) -> Mapping[str, Question]:  # noqa: ARG002
         """Return the tests that ``blackstart doctor`` runs on this hypervisor's endpoints."""
         return {}
 
@@ -111,7 +111,7 @@ class SshHypervisorDriver(HypervisorDriver, Generic[F_co]):
         fix = next(it for sign, it in self.fixes.items() if sign in error)
         return fix.format(user=shlex.quote(user))
 
-    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
+    def connect(self, wires: DriverDependencies) -> HypervisorDriverSet | None:
         """Build the guest control, if any node is declared with this hypervisor."""
         if not nodes_with_api(wires.inventory, self.api):
             return None

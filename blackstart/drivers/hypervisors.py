@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from blackstart.drivers.agentless import AgentlessGuestControl
 from blackstart.drivers.base import GuestControl
 from blackstart.drivers.hypervisor import (
-    DriverContext,
+    DriverDependencies,
     HypervisorDriver,
     HypervisorDriverSet,
     SshHypervisorDriver,
@@ -41,7 +41,7 @@ def ssh_driver_of(inventory: Inventory, host: str) -> SshHypervisorDriver[Record
     return OVER_SSH.get(hypervisor_of(inventory, host).api)
 
 
-def connect_all(wires: DriverContext) -> HypervisorDriverSet:
+def connect_all(wires: DriverDependencies) -> HypervisorDriverSet:
     """Combine all hypervisors of a site. Guests that none of them controls get unknown facts."""
     inventory = wires.inventory
     connected = {api: it for api, driver in DRIVERS.items() if (it := driver.connect(wires))}

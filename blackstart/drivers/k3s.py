@@ -45,7 +45,7 @@ _MAY_BE_TEMPORARY = (HTTPStatus.FORBIDDEN, HTTPStatus.TOO_MANY_REQUESTS)
 _BUSY = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
-class _TryAgain(Exception):
+class _RetryableHttpError(Exception):
     """An HTTP error that may be temporary; ``error`` is raised if it persists."""
 
     def __init__(self, error: DriverError) -> None:
@@ -128,7 +128,7 @@ class K3sClient:
                 return self._get_from_server(
                     server, "/readyz", _parse_failed_checks, parse_5xx=True
                 )
-            except _TryAgain as refusal:
+            except _RetryableHttpError as refusal:
                 error = refusal.error
         raise error
 
@@ -154,7 +154,7 @@ class K3sClient:
                     break
                 try:
                     answer = self._get_from_server(server, path, read)
-                except _TryAgain as refusal:
+                except _RetryableHttpError as refusal:
                     failures[server] = refusal.error
                     refusing.append(server)
                 except Rejected:
@@ -179,13 +179,13 @@ class K3sClient:
     ) -> T:
         """Send one request and parse the response; with ``parse_5xx``, also a server error.
 
-        Raises ``_TryAgain`` or ``DriverError``.
+        Raises ``_RetryableHttpError`` or ``DriverError``.
         """
         bounds = HttpTimeouts(CONNECT_S, READ_S, CONNECT_S + READ_S)
         try:
             answer = self._apis[server].request("GET", path, bounds)
             if answer.status in _MAY_BE_TEMPORARY:
-                raise _TryAgain(self._http_error(server, answer))
+                raise _RetryableHttpError(self._http_error(server, answer))
             if answer.status != HTTPStatus.OK and not (
                 parse_5xx and answer.status in _SERVER_ERRORS
             ):

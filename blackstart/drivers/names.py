@@ -24,7 +24,7 @@ TIMEOUT_S = paced(2.0)
 ATTEMPTS = 2
 
 
-class DnsResolver:
+class DnsQueryClient:
     """A DNS client that uses UDP, with TCP for truncated answers (RFC 7766)."""
 
     def __init__(

@@ -100,7 +100,7 @@ class ScriptSection:
     source: str = ""
 
 
-class _Late(Rejected):
+class _ScriptSectionTimeoutError(Rejected):
     """A section has no output because it timed out, although its host has responded."""
 
     def cause_for(self, source: str) -> FindingRootCause:
@@ -134,7 +134,7 @@ class ScriptSectionOutput:
     def output(self) -> tuple[str, ...]:
         """Return the output lines. Raises ``Rejected`` if the section failed."""
         if self.error is not None:
-            raise (_Late if self.is_late else Rejected)(self.error)
+            raise (_ScriptSectionTimeoutError if self.is_late else Rejected)(self.error)
         return self.lines
 
     def raise_for_error(self, context: str) -> None:
@@ -175,14 +175,17 @@ class ShellScriptFile:
         return _PLACEHOLDER.sub(lambda match: str(values[match[1]]), text)
 
 
-class NotUnderstood(ValueError):
+class UnexpectedOutputError(ValueError):
     """A section printed unexpected output, which the message quotes."""
 
 
 def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
-    """Parse output that must be the one line ``yes`` or ``no``. Raises ``NotUnderstood``."""
+    """Parse output that must be the one line ``yes`` or ``no``.
+
+    Raises ``UnexpectedOutputError``.
+    """
     if lines not in ((yes,), (no,)):
-        raise NotUnderstood(repr(lines)[:120])
+        raise UnexpectedOutputError(repr(lines)[:120])
     return lines == (yes,)
 
 

@@ -53,7 +53,7 @@ def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND
     return host
 
 
-class NamedHost(str, Host):  # type: ignore[misc]
+class NamedTestinfraHost(str, Host):  # type: ignore[misc]
     """A host as checks receive it: both its name (a ``str``) and a testinfra ``Host``.
 
     It connects on first use, and does not retry once the host is unreachable. If a testinfra module

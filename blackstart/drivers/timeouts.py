@@ -25,7 +25,7 @@ TIMEOUT_EXITS = (124, 137)
 """Exit statuses of timeout(1): 124 if TERM ended the command, 137 if it took KILL."""
 
 
-class Abandoned(TimedOut):
+class ThreadCallTimeoutError(TimedOut):
     """A call did not return within its timeout, and its thread was left running."""
 
 
@@ -39,12 +39,12 @@ def gather(
 
     Each key maps to its call's return value, or to the ``DriverError`` that it raised. Any other
     exception is a bug and is re-raised. A call that did not finish in time, or never started, maps
-    to ``Abandoned``. Its thread cannot be stopped, so each call needs a timeout of its own.
-    ``timeout_s`` is multiplied by the slowest host's ``timeout_factor``.
+    to ``ThreadCallTimeoutError``. Its thread cannot be stopped, so each call needs a timeout of its
+    own. ``timeout_s`` is multiplied by the slowest host's ``timeout_factor``.
     """
     timeout_s *= timeout_factor()
     answers = _run_until_deadline(calls, workers, timeout_s)
-    late = Abandoned(f"no answer within {timeout_s:.0f} s")
+    late = ThreadCallTimeoutError(f"no answer within {timeout_s:.0f} s")
     return {key: answers.get(key, late) for key in calls}
 
 
@@ -119,8 +119,8 @@ def _run_queued_calls(
 def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
     """Run several calls concurrently and return the first successful result.
 
-    Raises their combined errors if all raise ``DriverError``, and ``Abandoned`` after ``timeout_s``
-    seconds.
+    Raises their combined errors if all raise ``DriverError``, and ``ThreadCallTimeoutError`` after
+    ``timeout_s`` seconds.
     """
     done: queue.SimpleQueue[_Outcome[K, V]] = queue.SimpleQueue()
     for number, item in enumerate(calls.items()):
@@ -138,7 +138,7 @@ def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
         try:
             key, outcome = done.get(timeout=max(deadline - time.monotonic(), 0.001))
         except queue.Empty:
-            raise Abandoned(f"no answer within {timeout_s:.0f} s") from None
+            raise ThreadCallTimeoutError(f"no answer within {timeout_s:.0f} s") from None
         if not isinstance(outcome, BaseException):
             return outcome
         if not isinstance(outcome, DriverError):
@@ -170,10 +170,10 @@ def combine_errors(failures: Sequence[DriverError]) -> DriverError:
 
 
 def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> V:
-    """Return the result of a call, or raise ``Abandoned``, naming ``what``, on a timeout."""
+    """Return the result of a call, or raise a ``ThreadCallTimeoutError`` that names ``what``."""
     answers = _run_until_deadline({what: call}, 1, timeout_s)
     if what not in answers:
-        raise Abandoned(f"{what}: no answer within {timeout_s:.0f} s")
+        raise ThreadCallTimeoutError(f"{what}: no answer within {timeout_s:.0f} s")
     outcome = answers[what]
     if isinstance(outcome, DriverError):
         raise outcome

@@ -15,7 +15,7 @@ from pathlib import Path
 from string import ascii_letters
 
 from blackstart.errors import DocumentError
-from blackstart.loader.document import NotReadable, YamlDocument, read_yaml
+from blackstart.loader.document import UnreadableYamlError, YamlDocument, read_yaml
 from blackstart.loader.file import format_problems, read_text_file
 from blackstart.model.values.encodings import find_markdown_fences, find_stray_characters
 from blackstart.model.values.ip_addresses import family
@@ -78,7 +78,9 @@ class _ParsedAnsibleInventory:
 
     def group(self, name: str, line: int) -> _AnsibleGroup:
         if len(self.groups) >= MOST_GROUPS and name not in self.groups:
-            raise NotReadable(line, f"more than {MOST_GROUPS} groups; pass a smaller inventory")
+            raise UnreadableYamlError(
+                line, f"more than {MOST_GROUPS} groups; pass a smaller inventory"
+            )
         return self.groups.setdefault(name, _AnsibleGroup())
 
     def add(
@@ -87,7 +89,9 @@ class _ParsedAnsibleInventory:
         """Add the hosts that a pattern expands to; a repeated host keeps its earlier variables."""
         for name in _expand_host_pattern(pattern, line):
             if name not in self.hosts and len(self.hosts) >= MOST_HOSTS:
-                raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
+                raise UnreadableYamlError(
+                    line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory"
+                )
             self.lines.setdefault(name, line)
             self.hosts.setdefault(name, {}).update(variables)
             if group is not None:
@@ -102,14 +106,14 @@ def read_ansible(path: Path) -> tuple[AnsibleHost, ...]:
     try:
         text = read_text_file(path, _REMEDY)
         if text.startswith("#!"):
-            raise NotReadable(
+            raise UnreadableYamlError(
                 1, f"the file is a script, which blackstart does not run; {_EXPORT_HINT}"
             )
         found = _parse_yaml(text) if _is_yaml(path, text) else _parse_ini(text)
         hosts = tuple(_resolve_hosts(found))
         if not hosts:
-            raise NotReadable(1, f"the file lists no hosts; {_REMEDY}")
-    except NotReadable as error:
+            raise UnreadableYamlError(1, f"the file lists no hosts; {_REMEDY}")
+    except UnreadableYamlError as error:
         raise DocumentError(format_problems(str(path), [error.problem])) from None
     return hosts
 
@@ -125,7 +129,7 @@ def _is_yaml(path: Path, text: str) -> bool:
 def _parse_ini(text: str) -> _ParsedAnsibleInventory:
     found, name, kind = _ParsedAnsibleInventory(), "ungrouped", "hosts"
     if fence := next(find_markdown_fences(text), None):
-        raise NotReadable(*fence)
+        raise UnreadableYamlError(*fence)
     for number, whole in enumerate(text.splitlines(), 1):
         line = whole.strip()
         if not line or line[0] in "#;":
@@ -133,15 +137,17 @@ def _parse_ini(text: str) -> _ParsedAnsibleInventory:
         names = line.partition("=")[0].strip() if kind == "vars" else line
         section = _SECTION.match(line)
         if stray := next(find_stray_characters(section[1] if section else names), None):
-            raise NotReadable(number, stray[1])
+            raise UnreadableYamlError(number, stray[1])
         if section is not None:
             name, kind = section[1], section[2] or "hosts"
             if kind not in ("hosts", "children", "vars"):
                 what = f"[{name}:{kind}] is not a valid section header"
-                raise NotReadable(number, f"{what}; write :children or :vars")
+                raise UnreadableYamlError(number, f"{what}; write :children or :vars")
             found.group(name, number)
         elif line.startswith("[") and line.endswith("]"):
-            raise NotReadable(number, "invalid section header; write [NAME], without spaces")
+            raise UnreadableYamlError(
+                number, "invalid section header; write [NAME], without spaces"
+            )
         elif kind == "vars":
             key, _, value = line.partition("=")
             found.group(name, number).variables |= _connection_variables(
@@ -162,11 +168,13 @@ def _parse_host_line(line: str, number: int) -> tuple[str, Variables]:
         pattern, *words = shlex.split(line, comments=True)
     except ValueError as error:
         what = str(error).lower()
-        raise NotReadable(number, f"cannot parse this line: {what}; close the quotes") from None
+        raise UnreadableYamlError(
+            number, f"cannot parse this line: {what}; close the quotes"
+        ) from None
     for word in words:
         if "=" not in word:
             what = f"the variable '{word[:40]}' has no value"
-            raise NotReadable(number, f"{what}; write NAME=VALUE, and one host per line")
+            raise UnreadableYamlError(number, f"{what}; write NAME=VALUE, and one host per line")
     said = dict(word.partition("=")[::2] for word in words)
     return pattern, _connection_variables(said)
 
@@ -181,13 +189,13 @@ def _parse_yaml(text: str) -> _ParsedAnsibleInventory:
     # Ambiguous values do not matter here, but invalid and duplicate keys would lose hosts.
     for path, problem in document.problems.items():
         if str(path[-1]).startswith("line "):
-            raise NotReadable(problem.line, problem.text)
+            raise UnreadableYamlError(problem.line, problem.text)
     data = document.data
     if not isinstance(data, Mapping):
-        raise NotReadable(1, f"the file is not a mapping of groups; {_REMEDY}")
+        raise UnreadableYamlError(1, f"the file is not a mapping of groups; {_REMEDY}")
     if "plugin" in data:
         what = "the file uses an Ansible inventory plugin, which blackstart does not run"
-        raise NotReadable(document.line_of(("plugin",)), f"{what}; {_EXPORT_HINT}")
+        raise UnreadableYamlError(document.line_of(("plugin",)), f"{what}; {_EXPORT_HINT}")
     for name, body in data.items():
         _parse_yaml_group(document, found, (name,), body)
     return found
@@ -226,7 +234,9 @@ def _require_mapping(
         return {}
     if not isinstance(value, Mapping):
         what = f"'{path[-1]}' is not a mapping"
-        raise NotReadable(document.line_of(path), f"{what}; write its entries as `NAME:` below it")
+        raise UnreadableYamlError(
+            document.line_of(path), f"{what}; write its entries as `NAME:` below it"
+        )
     return value
 
 
@@ -246,7 +256,9 @@ def _expand_host_pattern(pattern: str, line: int) -> Iterator[str]:
         choices = _expand_range(match, line)
         many *= len(choices)
         if many > MOST_HOSTS:
-            raise NotReadable(line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory")
+            raise UnreadableYamlError(
+                line, f"more than {MOST_HOSTS} hosts; pass a smaller inventory"
+            )
         parts += [[pattern[at : match.start()]], choices]
         at = match.end()
     for words in product(*parts, [pattern[at:]]):
@@ -262,7 +274,9 @@ def _expand_range(match: re.Match[str], line: int) -> list[str]:
     elif first.isalpha() and last.isalpha() and step:
         found = [*ascii_letters[ascii_letters.index(first) : ascii_letters.index(last) + 1 : step]]
     if not found:
-        raise NotReadable(line, f"the range {match[0]} is empty; write it as [01:20] or [a:f]")
+        raise UnreadableYamlError(
+            line, f"the range {match[0]} is empty; write it as [01:20] or [a:f]"
+        )
     return found
 
 
@@ -296,7 +310,7 @@ def _group_depths(found: _ParsedAnsibleInventory) -> dict[str, int]:
     name, line = next(
         (child, at) for it in found.groups.values() for child, at in it.children.items()
     )
-    raise NotReadable(line, f"groups such as {name} contain each other; remove the cycle")
+    raise UnreadableYamlError(line, f"groups such as {name} contain each other; remove the cycle")
 
 
 def _build_host(name: str, line: int, said: Variables) -> AnsibleHost:
@@ -312,7 +326,9 @@ def _build_host(name: str, line: int, said: Variables) -> AnsibleHost:
     elif template is not None:
         apart = f"its {_VARIABLES[template][0]} is a Jinja template, which is not evaluated"
     elif port and not (port.isdigit() and 0 < int(port[:6]) < 65536):
-        raise NotReadable(line, f"the ansible_port of {name} is not a port; write 1 to 65535")
+        raise UnreadableYamlError(
+            line, f"the ansible_port of {name} is not a port; write 1 to 65535"
+        )
     return AnsibleHost(
         name=plain,
         line=line,

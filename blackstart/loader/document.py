@@ -60,7 +60,7 @@ class FileLineDiagnostic:
     text: str
 
 
-class NotReadable(Exception):
+class UnreadableYamlError(Exception):
     """Raised when a file cannot be read, is not valid YAML, or uses an unsupported feature."""
 
     def __init__(self, line: int, text: str) -> None:
@@ -113,18 +113,23 @@ class YamlNodeConverter:
         self._document.problems.setdefault(path, FileLineDiagnostic(node.start_mark.line + 1, text))
 
     def value(self, node: Node, path: Path) -> object:
-        """Convert a node to plain data. Raises ``NotReadable`` if it is too deep or too large."""
+        """Convert a node to plain data.
+
+        Raises ``UnreadableYamlError`` if it is too deep or too large.
+        """
         self._values += 1
         line = node.start_mark.line + 1
         if self._values > MAX_VALUES:
             problem = f"the file has more than {MAX_VALUES} values once its aliases are expanded"
-            raise NotReadable(line, f"{problem}; shorten it")
+            raise UnreadableYamlError(line, f"{problem}; shorten it")
         if len(path) > MAX_DEPTH:
-            raise NotReadable(line, _TOO_DEEP)
+            raise UnreadableYamlError(line, _TOO_DEEP)
         if isinstance(node, ScalarNode):
             return self._read_scalar(node, path)
         if id(node) in self._open:
-            raise NotReadable(line, "an alias refers to itself; replace the alias with its value")
+            raise UnreadableYamlError(
+                line, "an alias refers to itself; replace the alias with its value"
+            )
         self._open.add(id(node))
         try:
             return self._read_collection(node, path)
@@ -216,7 +221,7 @@ _CURLY_QUOTED = re.compile("[\u2018\u201c\u201e][!-~]+[\u2019\u201c\u201d]")
 
 
 def read_yaml(text: str) -> YamlDocument:
-    """Parse one YAML document. Raises ``NotReadable`` if it is invalid or exceeds a limit.
+    """Parse one YAML document. Raises ``UnreadableYamlError`` if it is invalid or exceeds a limit.
 
     Non-fatal problems, such as a duplicate key or an ambiguous number, are returned in
     ``problems``.
@@ -231,16 +236,16 @@ def _parse_cached(text: str) -> YamlDocument:
         root = _compose_nodes(text)
     except MarkedYAMLError as error:
         problem = _describe_syntax_error(error)
-        raise NotReadable(*(_find_paste_artifact(text, problem) or problem)) from None
+        raise UnreadableYamlError(*(_find_paste_artifact(text, problem) or problem)) from None
     except ReaderError as error:
         line = text.count("\n", 0, error.position) + 1
         what = f"the character U+{ord(text[error.position]):04X} is not allowed in YAML"
         wide = re.match("\0.\0.\0", text[error.position :], re.DOTALL)
         remedy = "this looks like UTF-16: save the file as UTF-8" if wide else "remove it"
-        raise NotReadable(line, f"{what}; {remedy}") from None
+        raise UnreadableYamlError(line, f"{what}; {remedy}") from None
     except (OverflowError, ValueError) as error:
         # The scanner passes the number of an escape such as \U99999999 to chr() unchecked.
-        raise NotReadable(1, f"invalid YAML: {error}; correct the \\U escape") from None
+        raise UnreadableYamlError(1, f"invalid YAML: {error}; correct the \\U escape") from None
     document = YamlDocument()
     if root is not None:
         document.lines[()] = root.start_mark.line + 1
@@ -272,7 +277,7 @@ def _find_paste_artifact(text: str, problem: tuple[int, str]) -> tuple[int, str]
         _compose_nodes(re.sub(INVISIBLE, "", re.sub(ODD_SPACE, " ", text)))
     except MarkedYAMLError as error:
         return None if _describe_syntax_error(error) == problem else nearest
-    except (NotReadable, OverflowError, ValueError):
+    except (UnreadableYamlError, OverflowError, ValueError):
         pass  # a problem further down
     return nearest
 
@@ -282,10 +287,10 @@ def _reject_stray_characters(event: Any) -> None:
     start = event.start_mark
     if _CURLY_QUOTED.fullmatch(event.value):
         what = f"U+{ord(event.value[0]):04X} is a typographic quotation mark"
-        raise NotReadable(start.line + 1, f'{what}; replace it with " or remove it')
+        raise UnreadableYamlError(start.line + 1, f'{what}; replace it with " or remove it')
     if _MISPLACED.match(event.value) and (stray := STRAY.search(start.buffer, start.pointer)):
         below = start.buffer.count("\n", start.pointer, stray.start())
-        raise NotReadable(start.line + below + 1, stray_problem(stray[0]))
+        raise UnreadableYamlError(start.line + below + 1, stray_problem(stray[0]))
 
 
 def _collapse_whitespace(text: str) -> str:
@@ -331,7 +336,10 @@ class _ValidatingYamlParser(Parser):
         self._checked: object = None
 
     def peek_event(self) -> Any:
-        """Return the next event without consuming it. Raises ``NotReadable`` if forbidden."""
+        """Return the next event without consuming it.
+
+        Raises ``UnreadableYamlError`` if forbidden.
+        """
         event = super().peek_event()
         if event is not None and event is not self._checked:
             self._validate_event(event)
@@ -339,7 +347,10 @@ class _ValidatingYamlParser(Parser):
         return event
 
     def get_event(self) -> Any:
-        """Consume and return the next event. Raises ``NotReadable`` if it is not allowed."""
+        """Consume and return the next event.
+
+        Raises ``UnreadableYamlError`` if it is not allowed.
+        """
         self.peek_event()
         return super().get_event()
 
@@ -350,17 +361,17 @@ class _ValidatingYamlParser(Parser):
         if anchor is not None and not isinstance(event, AliasEvent):
             if anchor in self._anchors:
                 line = event.start_mark.line + 1
-                raise NotReadable(
+                raise UnreadableYamlError(
                     line, f"the anchor &{anchor} is defined twice; rename one of the two anchors"
                 )
             self._anchors.add(anchor)
         if isinstance(event, DocumentStartEvent) and event.version not in {None, (1, 2)}:
             line = event.start_mark.line + 1
-            raise NotReadable(line, "only YAML 1.2 is supported; remove the %YAML line")
+            raise UnreadableYamlError(line, "only YAML 1.2 is supported; remove the %YAML line")
         if isinstance(event, MappingStartEvent | SequenceStartEvent):
             self._depth += 1
         elif isinstance(event, MappingEndEvent | SequenceEndEvent):
             self._depth -= 1
         if self._depth > MAX_DEPTH:
             line = event.start_mark.line + 1
-            raise NotReadable(line, _TOO_DEEP)
+            raise UnreadableYamlError(line, _TOO_DEEP)

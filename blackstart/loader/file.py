@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from pydantic import BaseModel, ValidationError
 
-from blackstart.loader.document import FileLineDiagnostic, NotReadable, YamlDocument
+from blackstart.loader.document import FileLineDiagnostic, UnreadableYamlError, YamlDocument
 from blackstart.loader.messages import describe_validation_error
 from blackstart.model.site.document import InventoryProblem
 from blackstart.model.values.encodings import decode, encoding_of
@@ -25,7 +25,7 @@ M = TypeVar("M", bound=BaseModel)
 
 
 def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
-    """Return the text of a regular file. Raises ``NotReadable``.
+    """Return the text of a regular file. Raises ``UnreadableYamlError``.
 
     ``remedy`` tells the user which file to pass; ``too_large`` replaces it for a file over the size
     limit.
@@ -33,26 +33,28 @@ def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
     try:
         mode = path.stat().st_mode
         if stat.S_ISDIR(mode):
-            raise NotReadable(1, f"this path is a directory; {remedy}")
+            raise UnreadableYamlError(1, f"this path is a directory; {remedy}")
         if not stat.S_ISREG(mode):
-            raise NotReadable(1, f"this path is not a regular file; {remedy}")
+            raise UnreadableYamlError(1, f"this path is not a regular file; {remedy}")
         with path.open("rb") as file:
             content = file.read(MAX_BYTES + 1)
     except FileNotFoundError:
-        raise NotReadable(1, f"there is no such file; {remedy}") from None
+        raise UnreadableYamlError(1, f"there is no such file; {remedy}") from None
     except OSError as error:
         text = f"the file cannot be read ({error.strerror}); check its path and permissions"
-        raise NotReadable(1, text) from None
+        raise UnreadableYamlError(1, text) from None
     if len(content) > MAX_BYTES:
         limit = f"{MAX_BYTES // 1024} KiB ({MAX_BYTES} bytes)"
-        raise NotReadable(1, f"the file exceeds the size limit of {limit}; {too_large or remedy}")
+        raise UnreadableYamlError(
+            1, f"the file exceeds the size limit of {limit}; {too_large or remedy}"
+        )
     try:
         return decode(content)
     except UnicodeDecodeError as error:
         line = decode(content[: error.start], "replace").count("\n") + 1
         encoding = encoding_of(content).upper()
         text = f"byte {error.start} is not valid {encoding}; save the file as UTF-8"
-        raise NotReadable(line, text) from None
+        raise UnreadableYamlError(line, text) from None
 
 
 def validate_document(

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from blackstart.errors import InventoryError
 from blackstart.loader.custom_faults import accept_unknown_faults, import_custom_faults
-from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.document import UnreadableYamlError, read_yaml
 from blackstart.loader.file import (
     format_problems,
     read_text_file,
@@ -38,7 +38,7 @@ def load(path: Path, *, own_faults: bool = True) -> Inventory:
     try:
         remedy = f"pass an inventory file (for an example, see {example_inventory_path()})"
         text = read_text_file(path, remedy, too_large=_TOO_LARGE)
-    except NotReadable as error:
+    except UnreadableYamlError as error:
         raise InventoryError(format_problems(str(path), [error.problem])) from None
     if own_faults:
         import_custom_faults(path)
@@ -57,11 +57,11 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
         data = document.data
         if data is None:
             remedy = f"write an inventory (for an example, see {example_inventory_path()})"
-            raise NotReadable(1, f"the file is empty; {remedy}")
+            raise UnreadableYamlError(1, f"the file is empty; {remedy}")
         if not isinstance(data, dict):
             what = "the file is not a YAML mapping; begin with `site: NAME`"
-            raise NotReadable(1, f"{what} (for an example, see {example_inventory_path()})")
-    except NotReadable as error:
+            raise UnreadableYamlError(1, f"{what} (for an example, see {example_inventory_path()})")
+    except UnreadableYamlError as error:
         raise InventoryError(format_problems(name, [error.problem])) from None
     if any_fault:
         accept_unknown_faults(data)

@@ -14,7 +14,7 @@ from pydantic_core import ErrorDetails
 from blackstart.loader.document import format_value_for_error
 from blackstart.model.site.document import Path, did_you_mean
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.site.sections import NoAddress
+from blackstart.model.site.sections import InvalidIpAddressError
 
 
 def describe_validation_error(
@@ -100,7 +100,7 @@ def _describe_missing_key(finding: _ValidationIssue) -> str:
 
 def _describe_value_error(finding: _ValidationIssue) -> str:
     error = finding.context.get("error")
-    if isinstance(error, NoAddress):
+    if isinstance(error, InvalidIpAddressError):
         return f"{finding.quoted} is not an IP address; write it as 192.0.2.10 or 2001:db8::10"
     if isinstance(error, AddressValueError):
         return f"{finding.quoted} is not an IPv4 address; write it as 192.0.2.10"

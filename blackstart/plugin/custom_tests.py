@@ -111,7 +111,7 @@ class CustomTestsPlugin:
     def pytest_fixture_setup(self, request: pytest.FixtureRequest) -> None:
         """Make a ``host`` fixture connect through the site's ssh connections on first use."""
         given = getattr(request, "param", None)
-        if given is not None and type(given).__name__ == "NamedHost":
+        if given is not None and type(given).__name__ == "NamedTestinfraHost":
             given.connect = lambda: request.getfixturevalue("site").runner
 
     @pytest.hookimpl(tryfirst=True)

@@ -19,7 +19,7 @@ from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.observe.collect.activity import read_activity
 from blackstart.plugin.fact_fixtures import SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
-from blackstart.verify.verification.preconditions import PROBLEMS, CollectedFacts, find_problems
+from blackstart.verify.verification.preconditions import PROBLEMS, FactsReadByChecks, find_problems
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -35,7 +35,9 @@ def _write_preconditions(request: pytest.FixtureRequest) -> Iterator[None]:
     inventory, engine = fixture("inventory"), config.getoption("engine")
     snapshots = None
     with suppress(BlackstartError):  # the checks report it
-        snapshots = CollectedFacts(inventory, *map(fixture, ("facts", "host_boots", "readiness")))
+        snapshots = FactsReadByChecks(
+            inventory, *map(fixture, ("facts", "host_boots", "readiness"))
+        )
     read: Callable[..., SiteActivity]
     if engine:
         from blackstart.plugin.engine import read_activity_on_workers

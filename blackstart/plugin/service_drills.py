@@ -35,7 +35,7 @@ NOT_NAMED = "select it by name with -k, or choose services with --set units=all"
 
 
 @dataclass(frozen=True, slots=True)
-class NoService:
+class UnresolvedServiceParameter:
     """The parameter of a drill whose service could not be determined."""
 
     host: str
@@ -55,7 +55,7 @@ class _ServiceSelection:
 def target_unit_or_container(request: pytest.FixtureRequest) -> ServiceTarget:
     """Return a unit or container; the drill runs once for each one that ``units:`` allows."""
     parameter = getattr(request, "param", None)
-    if isinstance(parameter, NoService):
+    if isinstance(parameter, UnresolvedServiceParameter):
         raise parameter.error
     if not isinstance(parameter, ServiceTarget):
         raise Refusal([f"{request.node.nodeid}: add @pytest.mark.drill(fault=..., budget='5m')"])
@@ -141,7 +141,9 @@ class ServiceDrillsPlugin:
             if isinstance(services, str):
                 reason = services.removeprefix(f"{host}: ")
                 error = Unproven(f"the services of {host} could not be read: {reason}")
-                selection.parameters.append(pytest.param(NoService(host, error), id=host))
+                selection.parameters.append(
+                    pytest.param(UnresolvedServiceParameter(host, error), id=host)
+                )
             else:
                 selection.services[host] = services
                 excluded = self._source.excluded_units(host, fault)
@@ -155,7 +157,9 @@ class ServiceDrillsPlugin:
                 for service in choice.chosen
             )
             selection.parameters += (
-                pytest.param(NoService(host, Refusal([text])), id=id_for_name(host, name))
+                pytest.param(
+                    UnresolvedServiceParameter(host, Refusal([text])), id=id_for_name(host, name)
+                )
                 for name, text in choice.errors.items()
             )
         return selection
@@ -190,7 +194,9 @@ class ServiceDrillsPlugin:
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         """Keep ``-k`` from hiding that the services of a host could not be read."""
         parameter = _parameter_of(item)
-        if isinstance(parameter, NoService) and isinstance(parameter.error, Unproven):
+        if isinstance(parameter, UnresolvedServiceParameter) and isinstance(
+            parameter.error, Unproven
+        ):
             item.extra_keyword_matches |= keywords_for_unread_host(item, parameter.host)
 
     @pytest.hookimpl(wrapper=True)

@@ -17,7 +17,7 @@ from blackstart.plugin.together import target_parameters
 from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
-    from blackstart.drivers.testinfra_host import NamedHost
+    from blackstart.drivers.testinfra_host import NamedTestinfraHost
     from blackstart.model.site.inventory import Inventory
 
 SERVICE_FIXTURE = "target_unit_or_container"
@@ -475,15 +475,15 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
             metafunc.parametrize(fixture, targets or [pytest.param(None, marks=skip)])
 
 
-def _shared_testinfra_host(config: pytest.Config, name: str) -> NamedHost:
+def _shared_testinfra_host(config: pytest.Config, name: str) -> NamedTestinfraHost:
     """Return the ``host`` object for a user's checks; it is shared, so each host connects once."""
-    from blackstart.drivers.testinfra_host import NamedHost
+    from blackstart.drivers.testinfra_host import NamedTestinfraHost
 
     known = config.stash.setdefault(ASKED, {})
-    return known.setdefault(name, NamedHost(name))
+    return known.setdefault(name, NamedTestinfraHost(name))
 
 
-ASKED = pytest.StashKey[dict[str, "NamedHost"]]()
+ASKED = pytest.StashKey[dict[str, "NamedTestinfraHost"]]()
 TESTINFRA = "_testinfra_host"
 """The fixture behind testinfra's ``host``, which testinfra parametrises."""
 

@@ -46,7 +46,7 @@ _ENDINGS = pytest.StashKey[list[Ending]]()
 
 
 @dataclass(frozen=True, slots=True)
-class _Targets:
+class _MultiTargetTestParameter:
     """The parameter of one pytest item that covers several targets."""
 
     fixture: str
@@ -61,7 +61,7 @@ def target_parameters(
         metafunc.config.stash.setdefault(EXPECTED_TARGETS, {})[metafunc.definition.name] = names
     if len(names) < 2 or not _can_combine_targets(metafunc, fixture, target_fixtures):
         return names
-    return [pytest.param(_Targets(fixture, tuple(names)), id="all")]
+    return [pytest.param(_MultiTargetTestParameter(fixture, tuple(names)), id="all")]
 
 
 def _can_combine_targets(
@@ -101,9 +101,9 @@ def _is_target_independent(function: object) -> bool:
     return f"{getattr(function, '__module__', '')}.".startswith(INDIFFERENT)
 
 
-def _targets_of(item: pytest.Item) -> _Targets | None:
+def _targets_of(item: pytest.Item) -> _MultiTargetTestParameter | None:
     given = item.callspec.params.values() if hasattr(item, "callspec") else ()
-    return next((it for it in given if isinstance(it, _Targets)), None)
+    return next((it for it in given if isinstance(it, _MultiTargetTestParameter)), None)
 
 
 def parameter_names(function: Callable[..., Any]) -> tuple[str, ...]:

@@ -17,7 +17,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import discover
-from blackstart.drivers.hypervisor import DriverContext
+from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.proxmox import pvesh as client
 from blackstart.drivers.proxmox.driver import ProxmoxDriver
@@ -289,7 +289,9 @@ def test_discover_with_a_token_tries_ssh(node, tmp_path, pve_secrets, monkeypatc
 def test_the_doctor_asks_pvesh_on_each_node(pvesh, runner):
     nodes = {name: {"address": LOOPBACK[name], "api": "proxmox"} for name in ("pve1", "pve2")}
     inventory = Inventory.model_validate({"site": "lab", "domain": "lab.test", "nodes": nodes})
-    questions = ProxmoxDriver().doctor_tests(DriverContext(inventory, runner, None, None, None))
+    questions = ProxmoxDriver().doctor_tests(
+        DriverDependencies(inventory, runner, None, None, None)
+    )
     said = {name: str(ask()) for name, ask in questions.items()}
     assert said.keys() == {"api pve1", "api pve2"}
     assert "Proxmox VE 9" in said["api pve1"]

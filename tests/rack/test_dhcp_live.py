@@ -11,9 +11,9 @@ from blackstart.drivers.dhcp.client import (
     MAC,
     DhcpClient,
     DhcpClientLease,
-    DhcpEndpoints,
     DhcpLeaseTester,
     DhcpOfferScanner,
+    DhcpSocketAddresses,
 )
 from blackstart.practice.rack.network import BRIDGE
 from blackstart.practice.rack.seed import maas
@@ -40,7 +40,7 @@ def recorded(address: IPv4Address) -> str:
 
 
 def test_dhcp_lease_is_acquired_renewed_and_released() -> None:
-    client = DhcpClient(DhcpEndpoints(BRIDGE))
+    client = DhcpClient(DhcpSocketAddresses(BRIDGE))
 
     async def through() -> tuple[DhcpClientLease, DhcpClientLease, str]:
         (offered,) = await client.discover_offers(ANSWER_S, until=SERVER)

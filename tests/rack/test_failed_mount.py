@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from blackstart.practice.rack import readiness, record
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.topology import TOPOLOGIES
 from tests.support.rack.command import on
 
@@ -25,7 +25,9 @@ def test_rack_startup_reports_a_failed_mount_and_restarts_it_once_the_cause_is_r
     assert entry is not None
     waiting = (entry.home_directory(), TOPOLOGIES[entry.topology], entry.slowness, print)
     on("pve1", BREAK)
-    with pytest.raises(MachineError, match=rf"(?s)pve1: .*{UNIT} failed.*mount: /mnt/nas/backups"):
+    with pytest.raises(
+        RackMachineError, match=rf"(?s)pve1: .*{UNIT} failed.*mount: /mnt/nas/backups"
+    ):
         readiness.wait_until_ready(*waiting)
     assert on("pve1", REMOVE_CAUSE) == "failed"
     readiness.wait_until_ready(*waiting)

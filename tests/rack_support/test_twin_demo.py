@@ -8,7 +8,7 @@ import os
 import pytest
 
 from blackstart.practice.rack import host
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import image, tour
 from blackstart.practice.rack.twin_demo.tour import require_detection
@@ -31,7 +31,7 @@ DETECTED = {
 def test_twin_demo_fails_unless_the_twin_reports_the_planted_defect(difference):
     other = DETECTED | difference
     require_detection([other, DETECTED])
-    with pytest.raises(MachineError, match=r"did not report why photos\.service fails"):
+    with pytest.raises(RackMachineError, match=r"did not report why photos\.service fails"):
         require_detection([other])
 
 

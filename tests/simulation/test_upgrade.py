@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.copies.rehearsal import upgrade as copy_upgrade
 from blackstart.copies.rehearsal import upgrade_transfer
-from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
+from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, UnmarkedGuestError
 from blackstart.copies.rehearsal.report import GuestUpgradeOutcome
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.drivers.base import CommandResult
@@ -85,7 +85,7 @@ def silent() -> CommandResult:
 
 
 def taken() -> CommandResult:
-    raise NotOurs("9000 on a1 is no longer our copy")
+    raise UnmarkedGuestError("9000 on a1 is no longer our copy")
 
 
 CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {

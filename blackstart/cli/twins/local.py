@@ -13,7 +13,7 @@ from blackstart.cli.twins.trials import TwinTrialThreads, new_settings, trial_fa
 from blackstart.connect.access import ssh_runner, ssh_targets
 from blackstart.copies.twin import shell
 from blackstart.copies.twin.loss import TwinRegression
-from blackstart.copies.twin.trial import READING, TwinRunSettings, TwinTrial
+from blackstart.copies.twin.trial import READING, TwinBootTest, TwinRunSettings
 from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.model import PytestSuite
@@ -64,12 +64,12 @@ def run_trials(  # noqa: PLR0913
 def _with_terminal(
     settings: TwinRunSettings, display: TwinProgressDisplay, opens_shell: bool
 ) -> TwinRunSettings:
-    def open_shell(trial: TwinTrial) -> None:
+    def open_shell(trial: TwinBootTest) -> None:
         with display.suspended():
             display.take_new_losses(TwinStatus.of(trial))  # the shell begins with a list of them
             shell.visit(trial, display.echo)
 
-    def boot_guests(trial: TwinTrial) -> Iterable[TwinRegression]:
+    def boot_guests(trial: TwinBootTest) -> Iterable[TwinRegression]:
         display.checks_ended.wait()  # they find the addresses of undeclared guests
         return settings.boot_guests(trial) if settings.boot_guests else ()
 

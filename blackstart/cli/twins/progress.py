@@ -21,7 +21,7 @@ from blackstart.ui.console import EscapingConsole
 from blackstart.ui.progress import REDRAW_S, can_redraw, redirecting_progress
 
 if TYPE_CHECKING:
-    from blackstart.copies.twin.trial import TwinTrial
+    from blackstart.copies.twin.trial import TwinBootTest
 
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""
@@ -38,7 +38,7 @@ class TwinStatus:
     lost: Sequence[str] = ()
 
     @classmethod
-    def of(cls, trial: TwinTrial) -> Self:
+    def of(cls, trial: TwinBootTest) -> Self:
         """Read a trial that runs in another thread."""
         lost = [redact(it.explanation) for it in (*trial.losses,) if it.lack is None]
         lost += (entry.race.describe() for entry in (trial.races.confirmed if trial.races else ()))

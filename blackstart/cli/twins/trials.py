@@ -19,7 +19,7 @@ from blackstart.copies.twin.guests.trials import boot_guests
 from blackstart.copies.twin.loss import BOOTS, CLAIMS
 from blackstart.copies.twin.races.report import summary_lines
 from blackstart.copies.twin.races.trial import find_races
-from blackstart.copies.twin.trial import TwinRunSettings, TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest, TwinRunSettings
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
 from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.copies.twin.upgrade.trial import TwinUpgradeTrial
@@ -39,7 +39,7 @@ def new_settings(
     """Return the settings of twins that have no terminal. Raises ``UsageError``."""
 
     @cache
-    def find_emulator(architecture: str) -> emulator.QemuBuild:
+    def find_emulator(architecture: str) -> emulator.QemuInstallation:
         qemu = emulator.find(echo, architecture)
         echo(f"twin      {qemu}; the host's disks are only read")
         return qemu
@@ -75,7 +75,7 @@ def trial_factory(options: TwinOptions, echo: Echo) -> Callable[..., ModifyingTw
 class TwinTrialThreads:
     """Starts a thread for each trial. Their QEMUs die with this process."""
 
-    def __init__(self, trials: Sequence[TwinTrial]) -> None:
+    def __init__(self, trials: Sequence[TwinBootTest]) -> None:
         self._errors: list[BaseException] = []
         self._threads = [
             threading.Thread(target=self._run, args=(it,), daemon=True) for it in trials
@@ -83,7 +83,7 @@ class TwinTrialThreads:
         for thread in self._threads:
             thread.start()
 
-    def _run(self, trial: TwinTrial) -> None:
+    def _run(self, trial: TwinBootTest) -> None:
         try:
             trial.run()
         except BaseException as error:  # a defect must not become a verdict
@@ -167,7 +167,7 @@ def merge(results: Iterable[TwinResults]) -> TwinResults:
     )
 
 
-def _document(trial: TwinTrial) -> dict[str, Any]:
+def _document(trial: TwinBootTest) -> dict[str, Any]:
     return {
         "boots": trial.boots,
         "emulator": str(trial.emulator or ""),

@@ -21,7 +21,7 @@ from blackstart.cli.twins.trials import TwinTrialThreads, new_settings, result_o
 from blackstart.connect.access import ssh_targets
 from blackstart.copies.twin.host import describe
 from blackstart.copies.twin.resources import OVERHEAD_MIB, TwinResourceLimiter, available_mib
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import BlackstartError
 from blackstart.model.site.inventory import Inventory
@@ -86,7 +86,7 @@ def boot(job: TwinJob, report: Report) -> TwinJobResult:
     )
 
 
-def _take_screenshots(trial: TwinTrial, destination: Path) -> dict[Path, bytes]:
+def _take_screenshots(trial: TwinBootTest, destination: Path) -> dict[Path, bytes]:
     """Remove a trial's screenshots from this computer, and make it name the client's files."""
     prefix, taken = f"screenshot: {trial.settings.records}/", {}
 

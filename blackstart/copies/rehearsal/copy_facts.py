@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
 from blackstart.copies.rehearsal.copy_options import MAY_BE_NEEDED
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
 from blackstart.model.results.host_comparison import HostStateDiff
@@ -264,13 +264,13 @@ def find_copy_problems(
 
 
 def explain_by_rehearsal(
-    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: RestoredGuestFacts
+    inventory: Inventory, turn: RestoreBatch, copy: PlannedGuestCopy, facts: RestoredGuestFacts
 ) -> str | None:
     """Return what the rehearsal withholds from a copy that could explain its problems."""
     return explain_by_isolation(inventory, turn, copy, facts) or _describe_removed_options(copy)
 
 
-def _describe_removed_options(copy: Copy) -> str | None:
+def _describe_removed_options(copy: PlannedGuestCopy) -> str | None:
     """Name the host resources that were removed from a copy, if a service may need them."""
     names = [name for name in copy.point.left_out if MAY_BE_NEEDED.fullmatch(name)]
     return (
@@ -282,7 +282,7 @@ def _describe_removed_options(copy: Copy) -> str | None:
 
 
 def explain_by_isolation(
-    inventory: Inventory, turn: RestoreBatch, copy: Copy, facts: RestoredGuestFacts
+    inventory: Inventory, turn: RestoreBatch, copy: PlannedGuestCopy, facts: RestoredGuestFacts
 ) -> str | None:
     """Return how being isolated could explain a restored copy's problems, or ``None``.
 

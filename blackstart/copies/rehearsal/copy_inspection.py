@@ -27,7 +27,7 @@ from blackstart.copies.rehearsal.copy_facts import (
 from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
 from blackstart.copies.rehearsal.copy_state import RestoredGuestComparer
 from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
-from blackstart.copies.rehearsal.model import Copy
+from blackstart.copies.rehearsal.model import PlannedGuestCopy
 from blackstart.copies.rehearsal.steps import failure_log_command, isolation_status_command
 from blackstart.copies.rehearsal.undo import has_mark_test
 from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
@@ -244,11 +244,11 @@ class RestoredGuestMonitor:
         )
         return any(map(self._has_final_state, once))
 
-    def is_done_polling(self, copy: Copy) -> bool:
+    def is_done_polling(self, copy: PlannedGuestCopy) -> bool:
         """Return whether there is no need to keep polling a copy."""
         return self._has_settled(copy) and not self._needs_comparison(copy)
 
-    def _needs_comparison(self, copy: Copy) -> bool:
+    def _needs_comparison(self, copy: PlannedGuestCopy) -> bool:
         """Return whether a copy has settled, can be entered, and is still to be compared."""
         guest = copy.point.guest
         facts, comparison = self.facts.get(guest), self._comparisons.get(guest)
@@ -256,7 +256,7 @@ class RestoredGuestMonitor:
             return False
         return facts.running.known and (comparison is None or not comparison.is_done)
 
-    def _compare_with_original(self, copy: Copy) -> None:
+    def _compare_with_original(self, copy: PlannedGuestCopy) -> None:
         guest, rehearsal = copy.point.guest, self.rehearsal
         if guest not in self._comparisons:
             runner = self.runner or self.site.runner
@@ -268,7 +268,7 @@ class RestoredGuestMonitor:
         )
         self.facts[guest] = facts.model_copy(update={"comparison": comparison.result})
 
-    def _has_settled(self, copy: Copy) -> bool:
+    def _has_settled(self, copy: PlannedGuestCopy) -> bool:
         """Return whether a copy's address and declared ports need no more polling.
 
         That is so if it never ran, has stayed healthy, or cannot work because a guest that it needs
@@ -282,7 +282,7 @@ class RestoredGuestMonitor:
         turn, facts = self.rehearsal.batch, self.facts[guest]
         return explain_by_isolation(self.site.inventory, turn, copy, facts) is not None
 
-    def _poll_copy(self, copy: Copy) -> None:
+    def _poll_copy(self, copy: PlannedGuestCopy) -> None:
         """Poll one copy; a healthy one is polled once more, after the hold time."""
         guest, now = copy.point.guest, self.site.clock.monotonic()
         well_at = self.facts[guest].well_at if guest in self.facts else None
@@ -326,7 +326,7 @@ class RestoredGuestMonitor:
         known = facts.interfaces.known and facts.running.known
         return known and not find_copy_problems(self.site.inventory, guest, facts)
 
-    def read_copy_facts(self, copy: Copy) -> RestoredGuestFacts:
+    def read_copy_facts(self, copy: PlannedGuestCopy) -> RestoredGuestFacts:
         """Read the current facts of a copy."""
         kind = copy.point.kind
         found: Observed[dict[str, tuple[str, ...]]] = self._read_fact(
@@ -367,7 +367,7 @@ class RestoredGuestMonitor:
         )
         return facts if shown is None else facts.model_copy(update={"console": shown.stdout})
 
-    def _mark_check_prefix(self, copy: Copy) -> str:
+    def _mark_check_prefix(self, copy: PlannedGuestCopy) -> str:
         if not self.guarded:
             return ""
         ours = has_mark_test(copy.vmid, self.rehearsal.mark_of(copy), copy.tool)
@@ -379,7 +379,9 @@ class RestoredGuestMonitor:
         except DriverError:
             return None
 
-    def _read_fact(self, copy: Copy, line: str, read: Callable[[Any], T]) -> Observed[T]:
+    def _read_fact(
+        self, copy: PlannedGuestCopy, line: str, read: Callable[[Any], T]
+    ) -> Observed[T]:
         source = f"ssh {self.rehearsal.target}: {line}"
         try:
             guarded = self._mark_check_prefix(copy) + line

@@ -9,7 +9,7 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass
 
-from blackstart.copies.rehearsal.model import MIB, Copy
+from blackstart.copies.rehearsal.model import MIB, PlannedGuestCopy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.copies.rehearsal.undo import (
     DestroyRestoredGuestStep,
@@ -28,7 +28,7 @@ PIECE_BYTES = {"qm": MIB, "pct": 8 * MIB}
 NOT_SHUT_DOWN = "blackstart: not shut down"
 
 
-class NotOurs(Rejected):
+class UnmarkedGuestError(Rejected):
     """The guest that has the copy's id does not carry the copy's mark."""
 
 
@@ -46,7 +46,7 @@ class _GuardedCommandRunner:
         line = f"{self.proof} || exit {NOT_OURS}; {command}"
         result = self.inner.run(host, line, timeout_s=timeout_s, stdin=stdin)
         if result.exit_code == NOT_OURS:
-            raise NotOurs(
+            raise UnmarkedGuestError(
                 f"guest {self.vmid} on {host} is no longer the copy that blackstart restored"
             )
         return result
@@ -61,7 +61,7 @@ class RestoredGuestShell:
 
     runner: CommandRunner
     host: str
-    copy: Copy
+    copy: PlannedGuestCopy
     mark: str
 
     @property
@@ -76,7 +76,7 @@ class RestoredGuestShell:
     ) -> CommandResult:
         """Run a script as root in the copy, with ``data`` on its standard input.
 
-        Raises ``NotOurs``, or another ``DriverError`` if the script could not be run.
+        Raises ``UnmarkedGuestError``, or another ``DriverError`` if the script could not be run.
         """
         command = f"{shlex.join(['set', '--', *arguments])}\n{script}"
         return self.guest_runner.run(

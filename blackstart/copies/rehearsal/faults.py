@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.steps import (
     RESTORE_BOUND_S,
     IsolateNetworkStep,
@@ -55,7 +55,7 @@ class RestoreRehearsalFault(HostFault):
         """The names of the guests in this batch, in start order."""
         return tuple(copy.point.guest for copy in self.batch.copies)
 
-    def mark_of(self, copy: Copy) -> str:
+    def mark_of(self, copy: PlannedGuestCopy) -> str:
         """Return the marker that identifies a copy in its configuration."""
         return f"blackstart-copy-{self.run}-{copy.vmid}"
 

@@ -15,7 +15,7 @@ from blackstart.copies.rehearsal.copy_facts import (
     explain_by_rehearsal,
     find_copy_problems,
 )
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
@@ -58,7 +58,7 @@ class RestoreHealthInvariant:
             if facts.comparison and facts.comparison.table
         ]
 
-    def _judge_copy(self, evidence: DrillEvidence, copy: Copy) -> Judgement:
+    def _judge_copy(self, evidence: DrillEvidence, copy: PlannedGuestCopy) -> Judgement:
         guest, inventory = copy.point.guest, evidence.inventory
         findings = TargetFindingCollector(self.name, guest)
         findings.seen(f"restored from {copy.point.archive} as {copy.vmid} on {self.batch.host}")

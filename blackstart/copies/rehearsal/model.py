@@ -149,7 +149,7 @@ class RestorePoint(Record):
         return "Point"
 
 
-class Capacity(Record):
+class HostRestoreCapacity(Record):
     """A host's free capacity for restored copies, in bytes.
 
     ``stores`` has the free space of each storage, by content type. A ``willing`` host has consented
@@ -162,7 +162,7 @@ class Capacity(Record):
     willing: bool = True
 
 
-class Copy(Record):
+class PlannedGuestCopy(Record):
     """A planned copy of a guest, to be restored from its backup under the id ``vmid``.
 
     - ``without``: the guests that it depends on but that are not in its batch.
@@ -193,7 +193,7 @@ class RestoreBatch(Record):
     """
 
     host: str
-    copies: tuple[Copy, ...]
+    copies: tuple[PlannedGuestCopy, ...]
     lost: str | None = None
 
     def __repr_name__(self) -> str:

@@ -13,8 +13,8 @@ from itertools import count
 from types import MappingProxyType
 
 from blackstart.copies.rehearsal.model import (
-    Capacity,
-    Copy,
+    HostRestoreCapacity,
+    PlannedGuestCopy,
     RehearsalPlan,
     RestoreBatch,
     RestorePoint,
@@ -41,7 +41,7 @@ def boot_order(graph: BootGraph, inventory: Inventory) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*started, *inventory.guests]))
 
 
-def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Capacity, ...]:
+def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[HostRestoreCapacity, ...]:
     """Return the capacity for copies on each host whose memory and storage could be read."""
     found = []
     for host, facts in proxmox.hypervisors.items():
@@ -56,7 +56,7 @@ def host_capacities(proxmox: ProxmoxFacts, allowed: Rehearse) -> tuple[Capacity,
             and (not allowed.stores or store.name in allowed.stores)
         ]
         found.append(
-            Capacity(
+            HostRestoreCapacity(
                 host=host,
                 memory=int(memory.total * allowed.share) - memory.used,
                 stores={
@@ -125,7 +125,7 @@ def points_surviving_host_loss(
 def plan(  # noqa: PLR0913 - the last two are optional
     points: Sequence[RestorePoint],
     graph: BootGraph,
-    rooms: Sequence[Capacity],
+    rooms: Sequence[HostRestoreCapacity],
     ids: Iterator[int],
     silent: Mapping[str, str] = MappingProxyType({}),
     *,
@@ -160,7 +160,7 @@ def _no_dependencies(_: str) -> frozenset[str]:
     return frozenset()
 
 
-def _fits_alone(point: RestorePoint, rooms: Sequence[Capacity]) -> bool:
+def _fits_alone(point: RestorePoint, rooms: Sequence[HostRestoreCapacity]) -> bool:
     only = {point.guest: point}
     return any(_fill_host(room, only, only, _no_dependencies).stores for room in rooms)
 
@@ -237,7 +237,7 @@ class _GuestDependencies:
 class _CandidateRestoreBatch:
     """A candidate batch: a host's remaining capacity, and the storage chosen for each guest."""
 
-    room: Capacity
+    room: HostRestoreCapacity
     memory: int
     free: dict[str, int]
     stores: dict[str, str] = field(default_factory=dict)
@@ -262,7 +262,7 @@ class _CandidateRestoreBatch:
 
 
 def _choose_storage(
-    room: Capacity, point: RestorePoint, free: Mapping[str, int], used: Collection[str]
+    room: HostRestoreCapacity, point: RestorePoint, free: Mapping[str, int], used: Collection[str]
 ) -> str | None:
     """Choose a copy's storage: one that is already in use, or else the one with most free space.
 
@@ -275,7 +275,7 @@ def _choose_storage(
 
 
 def _fill_host(
-    room: Capacity,
+    room: HostRestoreCapacity,
     left: Mapping[str, RestorePoint],
     whole: Mapping[str, RestorePoint],
     group_of: Callable[[str], frozenset[str]],
@@ -298,7 +298,7 @@ def _build_batch(
 ) -> RestoreBatch:
     asked = [name for name in filling.stores if name not in along]
     copies = (
-        Copy(
+        PlannedGuestCopy(
             point=point,
             vmid=next(ids),
             store=filling.stores[name],
@@ -314,7 +314,7 @@ def _build_batch(
 
 
 def _explain_no_capacity(
-    point: RestorePoint, rooms: Sequence[Capacity], silent: Mapping[str, str]
+    point: RestorePoint, rooms: Sequence[HostRestoreCapacity], silent: Mapping[str, str]
 ) -> UnrestorableGuest:
     """Explain why a guest fits on no host, even alone."""
     reading = [room for room in rooms if room.host in point.readers]

@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.copies.rehearsal.model import MIB, Copy, RehearsalPlan, RestoreBatch
+from blackstart.copies.rehearsal.model import MIB, PlannedGuestCopy, RehearsalPlan, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
 from blackstart.model.results.host_comparison import COPY_OF, STEP
 from blackstart.model.results.verdict import Verdict
@@ -139,20 +139,20 @@ def _format_resources(turn: RestoreBatch) -> str:
     return f"on {turn.host}, uses {', '.join([f'{format_gib(turn.memory)} of memory', *disks])}"
 
 
-def _format_copy(copy: Copy) -> str:
+def _format_copy(copy: PlannedGuestCopy) -> str:
     point = copy.point
     taken = f"{format_gib(point.memory)} of memory, {format_gib(point.disk)} on {copy.store}"
     return f"{point.guest} ({point.vmid}) is restored as {copy.vmid}: {taken}"
 
 
-def _format_backup(copy: Copy, inventory: Inventory, now: float) -> str:
+def _format_backup(copy: PlannedGuestCopy, inventory: Inventory, now: float) -> str:
     age_s, allowed_s = now - copy.point.made_at, inventory.rpo_of(copy.point.guest)
     old = f"{_format_age(age_s)} old"
     late = f" (the limit is {_format_age(allowed_s)})" if age_s > allowed_s else ""
     return f"from {copy.point.archive}, {old}{late}"
 
 
-def _copy_remarks(copy: Copy) -> Iterator[str]:
+def _copy_remarks(copy: PlannedGuestCopy) -> Iterator[str]:
     if copy.needed_by:
         yield f"included as a dependency of {', '.join(copy.needed_by)}"
     if copy.point.left_out:

@@ -14,7 +14,7 @@ from typing import Protocol, Self
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
 from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_install import GuestUpgradeRunner
 from blackstart.copies.rehearsal.upgrade_model import (
     RestoredGuestUpgradeResult,
@@ -31,7 +31,7 @@ from blackstart.pace import paced
 SLOWEST_BYTES_PER_S = 50_000 / paced(1.0)
 
 
-class DrillProtocol(Protocol):
+class UpgradeRehearsalDrillProtocol(Protocol):
     """The part of ``Drill`` that an upgrade rehearsal uses."""
 
     @property
@@ -64,7 +64,7 @@ class RestoredGuestUpgrader:
     has the copies' state before the upgrade, and ``trials`` the result of each upgrade, by guest.
     """
 
-    def __init__(self, drill: DrillProtocol, batch: RestoreBatch) -> None:
+    def __init__(self, drill: UpgradeRehearsalDrillProtocol, batch: RestoreBatch) -> None:
         self._drill, self.site = drill, drill.site
         self.note: Callable[..., None] = drill.note
         self.rehearsal: RestoreRehearsalFault = UpgradeRehearsalFault(batch.host, batch)
@@ -148,7 +148,7 @@ class RestoredGuestUpgrader:
         ends_at = self.started_at + self.site.inventory.rehearse.boot_budget
         return self.site.clock.monotonic() < ends_at or self.before.is_any_in_hold_time()
 
-    def may_upgrade(self, copy: Copy) -> bool:
+    def may_upgrade(self, copy: PlannedGuestCopy) -> bool:
         """Return whether this copy may be upgraded now.
 
         It may once the pre-upgrade state of every copy that depends on it has been recorded.
@@ -157,16 +157,16 @@ class RestoredGuestUpgrader:
         needing = (it for it in self.rehearsal.batch.copies if guest in it.needs)
         return all(map(self._is_baseline_read, needing))
 
-    def _is_baseline_read(self, copy: Copy) -> bool:
+    def _is_baseline_read(self, copy: PlannedGuestCopy) -> bool:
         if copy.point.guest in self._running:
             return self._upgrades[copy.point.guest].was_read
         return self.before.is_done_polling(copy) or not self.is_booting
 
-    def may_reboot(self, copy: Copy) -> bool:
+    def may_reboot(self, copy: PlannedGuestCopy) -> bool:
         """Return whether the copies that this one needs have finished their own upgrades."""
         return not self._running.keys() & {*copy.needs}
 
-    def unrecovered_dependencies(self, copy: Copy) -> list[str]:
+    def unrecovered_dependencies(self, copy: PlannedGuestCopy) -> list[str]:
         """Return the copies that this one needs and that their own upgrade may have broken."""
         changed = [it for it in copy.needs if it in self._upgrades and self._upgrades[it].was_read]
         return [it for it in changed if not self.trials[it].came_back]

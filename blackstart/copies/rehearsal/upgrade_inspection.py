@@ -11,7 +11,7 @@ from blackstart.copies.rehearsal.copy_facts import (
     AGENT_SILENT,
     find_copy_problems,
 )
-from blackstart.copies.rehearsal.copy_shell import NotOurs
+from blackstart.copies.rehearsal.copy_shell import UnmarkedGuestError
 from blackstart.copies.rehearsal.copy_state import assess_copy
 from blackstart.copies.rehearsal.upgrade_model import (
     CONTAINER_FIELDS,
@@ -183,7 +183,7 @@ class UpgradedGuestInspector:
             try:
                 text = _stdout_or_raise(self._session.shell.run(script, project.directory))
                 containers = inspection.projects[name] = read_containers(text, project.directory)
-            except NotOurs:
+            except UnmarkedGuestError:
                 raise
             except _ScriptFailed as error:
                 inspection.problems.append(f"compose/{name}: {error}")
@@ -211,7 +211,7 @@ class UpgradedGuestInspector:
         try:
             # No ban in a copy outlives it, so a refused request is sent again.
             state = self._reader.read(self.before.state, last=True)
-        except NotOurs:
+        except UnmarkedGuestError:
             raise
         except DriverError as error:
             inspection.unseen.append(f"could not read the copy's state: {error}")

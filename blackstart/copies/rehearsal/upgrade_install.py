@@ -10,8 +10,8 @@ from blackstart.copies.rehearsal.copy_facts import (
     explain_restore_failure,
     find_copy_problems,
 )
-from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, NotOurs
-from blackstart.copies.rehearsal.model import Copy
+from blackstart.copies.rehearsal.copy_shell import NOT_SHUT_DOWN, UnmarkedGuestError
+from blackstart.copies.rehearsal.model import PlannedGuestCopy
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.copies.rehearsal.upgrade_inspection import (
     Causes,
@@ -25,8 +25,8 @@ from blackstart.copies.rehearsal.upgrade_model import (
 from blackstart.copies.rehearsal.upgrade_session import (
     SILENCE_S,
     GuestUpgradeSession,
+    UpgradeAbortedError,
     UpgradeBatchProtocol,
-    UpgradeEnded,
     Waiting,
 )
 from blackstart.copies.rehearsal.upgrade_transfer import UpgradeFileTransfer
@@ -62,7 +62,7 @@ class GuestUpgradeRunner:
     """The upgrade of one copy, from the download to the check after the reboot."""
 
     def __init__(
-        self, batch: UpgradeBatchProtocol, copy: Copy, upgrade: PendingGuestUpgrade
+        self, batch: UpgradeBatchProtocol, copy: PlannedGuestCopy, upgrade: PendingGuestUpgrade
     ) -> None:
         self._batch, self._copy, self._upgrade = batch, copy, upgrade
         self._guest, self._inventory = copy.point.guest, batch.site.inventory
@@ -94,12 +94,12 @@ class GuestUpgradeRunner:
             self._session.awaited = "to reboot once the copies that it depends on are upgraded"
             yield from self._session.wait_until(lambda: self._batch.may_reboot(self._copy))
             yield from self._reboot_and_check()
-        except UpgradeEnded as end:
+        except UpgradeAbortedError as end:
             if end.proven:
                 self._session.failed += end.reasons
             else:
                 unproven = end.reasons
-        except NotOurs as error:
+        except UnmarkedGuestError as error:
             unproven = (str(error),)
         return RestoredGuestUpgradeResult(
             failed=tuple(self._session.failed),
@@ -130,20 +130,24 @@ class GuestUpgradeRunner:
             )
             if inspection.problems:
                 causes, others = self._inspector.problems_with_logs(inspection)
-                raise UpgradeEnded(f"{not_tried}: {'; '.join([*causes, *others])}", proven=False)
+                raise UpgradeAbortedError(
+                    f"{not_tried}: {'; '.join([*causes, *others])}", proven=False
+                )
             yield from self._session.wait_until(is_over)
         facts = asked.facts.get(guest)
         if facts is None or not facts.stayed:
             problems = find_copy_problems(self._inventory, guest, facts) if facts else ()
             error = facts and (facts.interfaces.error or facts.running.error)
             why = "; ".join(problems) or error or "the copy was not observed to stay up"
-            raise UpgradeEnded(f"{not_tried}: {why}", proven=False)
+            raise UpgradeAbortedError(f"{not_tried}: {why}", proven=False)
         if (
             self._inspector.before.state is None
             or self._inspector.before.projects.keys() != self._inspector.projects.keys()
         ):
             why = "; ".join(self._inspector.before.unseen)
-            raise UpgradeEnded(f"could not read the copy before the upgrade: {why}", proven=False)
+            raise UpgradeAbortedError(
+                f"could not read the copy before the upgrade: {why}", proven=False
+            )
         self.was_read = True
 
     def _install_packages(self) -> Waiting[None]:
@@ -174,7 +178,9 @@ class GuestUpgradeRunner:
                 f"different packages ({join_first_names(differing)}), and then {wrong}"
             )
         if wrong:
-            raise UpgradeEnded(f"the copy was not upgraded as planned: {wrong}", proven=False)
+            raise UpgradeAbortedError(
+                f"the copy was not upgraded as planned: {wrong}", proven=False
+            )
         self._removed_manual = removed_manual_packages(before, after)
         self._session.failed += [
             f"{name} was installed manually, and the upgrade removes it"
@@ -208,14 +214,14 @@ class GuestUpgradeRunner:
             )
         code, log = yield from self._run_job("images", "".join(steps))
         if code == NOT_LOADED and NO_ROOM.search(log.words):
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 f"the copy has no disk space for the container images: {log.words}", proven=False
             )
         if code == NOT_LOADED:
             inspection = self._inspector.inspect_containers()
             if inspection.problems:
                 raise self._failure_of_containers(inspection)
-            raise UpgradeEnded(f"docker load failed: {log.words}", proven=False)
+            raise UpgradeAbortedError(f"docker load failed: {log.words}", proven=False)
         if code:
             raise self._failure_of_job("docker compose up failed", log)
         # A reboot must not interrupt a container that is migrating its data.
@@ -238,22 +244,24 @@ class GuestUpgradeRunner:
             try:
                 self._session.shell.start_reboot(math.ceil(budget_s))
             except DriverError as error:
-                raise UpgradeEnded(f"could not reboot the copy: {error}", proven=False) from error
+                raise UpgradeAbortedError(
+                    f"could not reboot the copy: {error}", proven=False
+                ) from error
             output = yield from self._session.retry_until_result(
                 self._session.shell.poll_reboot_output, 2 * budget_s + SILENCE_S
             )
         if output[-1:] == [NOT_SHUT_DOWN] and "can't lock file" in "".join(output):
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 f"could not reboot the copy: {join_last_lines(output[:-1])}", proven=False
             )
         if output[-1:] == [NOT_SHUT_DOWN]:
             self._came_back = False
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 f"the copy did not shut down: {join_last_lines(output[:-1])}", proven=True
             )
         if output[-1:] == [NOT_STARTED]:
             why = explain_restore_failure("\n".join(output))
-            raise UpgradeEnded(why, proven=not SAYS_NOTHING.search(why))
+            raise UpgradeAbortedError(why, proven=not SAYS_NOTHING.search(why))
         began = self._session.now()
         inspection = yield from self._inspector.inspect_until_stable(
             self._inspector.inspect_after_reboot
@@ -265,17 +273,17 @@ class GuestUpgradeRunner:
         if inspection.problems:
             raise self._failure_after_reboot(inspection)
         if inspection.unseen:
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 *(f"after the upgrade, {it}" for it in inspection.unseen), proven=False
             )
         if inspection.result is None or not inspection.result.changes.rebooted:
-            raise UpgradeEnded("the copy's reboot could not be confirmed", proven=False)
+            raise UpgradeAbortedError("the copy's reboot could not be confirmed", proven=False)
         summary = inspection.result.describe_pass(self._inventory.compare)
         if summary != inspection.result.coverage.describe():  # it also names what was excluded
             self._notes.append(summary)
         self._came_back = True
 
-    def _failure_after_reboot(self, inspection: GuestInspectionResult) -> UpgradeEnded:
+    def _failure_after_reboot(self, inspection: GuestInspectionResult) -> UpgradeAbortedError:
         """Build the failure for a copy that has problems after its reboot."""
         end = _classify_failure(*self._inspector.problems_with_logs(inspection))
         if down := self._batch.unrecovered_dependencies(self._copy):
@@ -283,17 +291,17 @@ class GuestUpgradeRunner:
                 f"the guest depends on {join_first_names(down)}, whose copy did not recover "
                 "after the test upgrade"
             )
-            return UpgradeEnded(f"{end.reasons[0]}; {why}", proven=False)
+            return UpgradeAbortedError(f"{end.reasons[0]}; {why}", proven=False)
         if end.proven:
             self._came_back = False
         for item in inspection.result.results() if inspection.result else ():
             self._notes.append(f"{item.item} has the path '{item.path}' in `tolerate:`")
         if others := [it for it in self._upgrade.removed if it not in self._removed_manual]:
             removed = f"{end.reasons[0]} (the upgrade removes {join_first_names(others)})"
-            return UpgradeEnded(removed, *end.reasons[1:], proven=end.proven)
+            return UpgradeAbortedError(removed, *end.reasons[1:], proven=end.proven)
         return end
 
-    def _failure_of_job(self, what: str, log: UpgradeLogSummary) -> UpgradeEnded:
+    def _failure_of_job(self, what: str, log: UpgradeLogSummary) -> UpgradeAbortedError:
         """Build the failure for a job that went wrong, after reading its changes so far."""
         causes, others = self._inspector.problems_with_logs(self._inspector.inspect())
         reason = f"{what}: {log.words}"
@@ -301,15 +309,15 @@ class GuestUpgradeRunner:
             return _classify_failure({reason: True}, [])
         return _classify_failure({reason: False, **causes}, others)
 
-    def _failure_of_containers(self, inspection: GuestInspectionResult) -> UpgradeEnded:
+    def _failure_of_containers(self, inspection: GuestInspectionResult) -> UpgradeAbortedError:
         """Build the failure for containers that do not run with their new images."""
         self._inspector.read_state(inspection)
         return _classify_failure(*self._inspector.problems_with_logs(inspection))
 
-    def _outdated_backup_error(self, what: str) -> UpgradeEnded:
+    def _outdated_backup_error(self, what: str) -> UpgradeAbortedError:
         point = self._copy.point
         again = f"vzdump {point.vmid} --storage {point.archive.partition(':')[0]} --remove 0"
-        return UpgradeEnded(
+        return UpgradeAbortedError(
             f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )
 
@@ -326,12 +334,12 @@ class GuestUpgradeRunner:
         if isinstance(ended, str):
             who = log.package or ("apt" if name == "packages" else "docker")
             if who == "apt":
-                raise UpgradeEnded(
+                raise UpgradeAbortedError(
                     f"apt {ended} before the first package: {log.words}", proven=False
                 )
             raise self._failure_of_job(f"{who} {ended}", log)
         if ended == DAMAGED:
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 f"files were corrupted in transfer to the copy: {log.words}", proven=False
             )
         yield from self._session.run_script_part("clean", PLACES[name])
@@ -350,7 +358,7 @@ class GuestUpgradeRunner:
                 case UpgradeJobState.ENDED:
                     return job.exit_code
                 case UpgradeJobState.LOST:
-                    raise UpgradeEnded(
+                    raise UpgradeAbortedError(
                         "the upgrade was interrupted by a kill or a reboot", proven=False
                     )
                 case UpgradeJobState.PROMPTING:
@@ -361,7 +369,7 @@ class GuestUpgradeRunner:
             yield from self._session.pause(POLL_S)
 
 
-def _classify_failure(causes: Causes, others: list[str]) -> UpgradeEnded:
+def _classify_failure(causes: Causes, others: list[str]) -> UpgradeAbortedError:
     """Return the exception that ends a failed upgrade of a copy.
 
     If every logged cause is a lack of network access, which a copy never has, the upgrade is
@@ -369,5 +377,5 @@ def _classify_failure(causes: Causes, others: list[str]) -> UpgradeEnded:
     """
     if causes and all(causes.values()):
         why = f"the upgrade needs network access, which a copy does not have: {next(iter(causes))}"
-        return UpgradeEnded(why, proven=False)
-    return UpgradeEnded(*causes, *others, proven=True)
+        return UpgradeAbortedError(why, proven=False)
+    return UpgradeAbortedError(*causes, *others, proven=True)

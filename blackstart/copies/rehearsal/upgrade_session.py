@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from typing import Protocol, TypeVar
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
+from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell, UnmarkedGuestError
 from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
-from blackstart.copies.rehearsal.model import Copy
+from blackstart.copies.rehearsal.model import PlannedGuestCopy
 from blackstart.copies.rehearsal.upgrade_model import (
     step_label,
 )
@@ -25,7 +25,7 @@ T = TypeVar("T")
 Waiting = Generator[None, None, T]
 
 
-class UpgradeEnded(Exception):
+class UpgradeAbortedError(Exception):
     """Raised to end a copy's upgrade early: as a failure if ``proven``, otherwise as unproven."""
 
     def __init__(self, *reasons: str, proven: bool) -> None:
@@ -45,13 +45,13 @@ class UpgradeBatchProtocol(Protocol):
     def is_booting(self) -> bool:
         """Return whether the restored copies may still be starting."""
 
-    def may_upgrade(self, copy: Copy) -> bool:
+    def may_upgrade(self, copy: PlannedGuestCopy) -> bool:
         """Return whether the copies that depend on this one have been read."""
 
-    def may_reboot(self, copy: Copy) -> bool:
+    def may_reboot(self, copy: PlannedGuestCopy) -> bool:
         """Return whether the copies that this one needs have been upgraded."""
 
-    def unrecovered_dependencies(self, copy: Copy) -> list[str]:
+    def unrecovered_dependencies(self, copy: PlannedGuestCopy) -> list[str]:
         """Return the copies that this one needs and that did not recover."""
 
 
@@ -64,7 +64,7 @@ class GuestUpgradeSession:
         failed: The failures so far.
     """
 
-    def __init__(self, batch: UpgradeBatchProtocol, copy: Copy) -> None:
+    def __init__(self, batch: UpgradeBatchProtocol, copy: PlannedGuestCopy) -> None:
         self.batch, self.copy, self.guest = batch, copy, copy.point.guest
         self.now = batch.site.clock.monotonic
         self.took: dict[str, float] = {}
@@ -91,10 +91,10 @@ class GuestUpgradeSession:
             return result.stdout
         words = join_last_lines(result.stderr.splitlines()) or f"exit {result.exit_code}"
         if NO_ROOM.search(words):
-            raise UpgradeEnded(
+            raise UpgradeAbortedError(
                 f"the copy has no disk space for the upgrade files: {words}", proven=False
             )
-        raise UpgradeEnded(f"the step '{part}' failed in the copy: {words}", proven=False)
+        raise UpgradeAbortedError(f"the step '{part}' failed in the copy: {words}", proven=False)
 
     def retry_until_result(self, call: Callable[[], T | None], within_s: float) -> Waiting[T]:
         """Repeat a call until it returns something other than ``None``, or time out."""
@@ -104,12 +104,12 @@ class GuestUpgradeSession:
             try:
                 if (answer := call()) is not None:
                     return answer
-            except NotOurs:
+            except UnmarkedGuestError:
                 raise
             except DriverError as error:
                 why = str(error)
             if late:
-                raise UpgradeEnded(f"the copy stopped responding: {why}", proven=False)
+                raise UpgradeAbortedError(f"the copy stopped responding: {why}", proven=False)
             yield
 
     def wait_until(self, condition: Callable[[], bool]) -> Waiting[None]:

@@ -11,7 +11,7 @@ from blackstart.copies.rehearsal.upgrade_session import (
     Waiting,
 )
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.jobs import DAMAGED, PLACES, SHELL
 from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.registry import fetch_image
@@ -26,19 +26,19 @@ class UpgradeFileTransfer:
 
     def __init__(self, session: GuestUpgradeSession, upgrade: PendingGuestUpgrade) -> None:
         self._session, self._upgrade = session, upgrade
-        self.parcels: dict[str, FileBundle] = {}
+        self.parcels: dict[str, FileTransferArchive] = {}
 
     def download(self) -> None:
         """Download and verify the upgrade's files. Raises ``BlackstartError`` and ``OSError``."""
         upgrade = self._upgrade
         with self._session.timed_step("fetch"):
             if upgrade.packages or upgrade.removed:
-                parcel = self.parcels["packages"] = FileBundle()
+                parcel = self.parcels["packages"] = FileTransferArchive()
                 for package in upgrade.packages:
                     with fetch_package(package) as file:
                         parcel.add(package.file, file)
             if upgrade.images:
-                parcel = self.parcels["images"] = FileBundle()
+                parcel = self.parcels["images"] = FileTransferArchive()
                 for number, image in enumerate(upgrade.images):
                     with fetch_image(image) as file:
                         parcel.add(f"image-{number}.tar", file)

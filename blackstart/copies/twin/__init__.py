@@ -1,6 +1,6 @@
 """Boot a copy of a running host from its real disks, and compare the copy with the host.
 
-The entry point is ``trial.TwinTrial``, which ``cli/twins/`` runs for each host.
+The entry point is ``trial.TwinBootTest``, which ``cli/twins/`` runs for each host.
 
 - Reading the host: ``host`` and ``segments`` (hardware and network), ``states`` (what runs).
 - Disks: ``reader`` (over ssh), ``blocks`` (cache), ``nbd`` (export), ``overlay``, ``stored``.

@@ -107,7 +107,7 @@ class TwinBootResult:
     waited_s: float = 0.0
 
 
-class Stuck(Exception):
+class TwinBootStuckError(Exception):
     """The twin will not answer."""
 
     def __init__(self, loss: TwinRegression) -> None:
@@ -190,7 +190,7 @@ class TwinBootWatcher:
                 self._expect(newer.result())
             self._start_guests()
             losses = self._hold()
-        except Stuck as stuck:
+        except TwinBootStuckError as stuck:
             self._machine.has_stopped()
             found = {it.key: it for it in (*self._prompts.values(), stuck.loss)}
             return TwinBootResult(tuple(found.values()), False, self._console.screenshot)
@@ -204,7 +204,7 @@ class TwinBootWatcher:
         try:
             self.wait_for_login()
             self._wait_for_systemd()
-        except Stuck as stuck:
+        except TwinBootStuckError as stuck:
             self._machine.has_stopped()
             return stuck.loss
         finally:
@@ -252,7 +252,7 @@ class TwinBootWatcher:
     # --- Until the login.
 
     def wait_for_login(self) -> None:
-        """Return once our login works. Raises ``Stuck``."""
+        """Return once our login works. Raises ``TwinBootStuckError``."""
         machine, console = self._machine, self._console
         while True:
             if machine.has_stopped():
@@ -362,8 +362,8 @@ class TwinBootWatcher:
             missing_nic_drivers=[nic.driver for nic in plan.devices.other_drivers],
         )
 
-    def _stuck(self, loss: TwinRegression) -> Stuck:
-        return Stuck(with_console(loss, self._machine, self._console, self._examiner))
+    def _stuck(self, loss: TwinRegression) -> TwinBootStuckError:
+        return TwinBootStuckError(with_console(loss, self._machine, self._console, self._examiner))
 
     # --- After the login.
 

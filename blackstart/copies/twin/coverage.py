@@ -8,13 +8,13 @@ from typing import Any
 
 from blackstart.copies.twin.hosted import guest_problem, running_guests
 from blackstart.copies.twin.loss import CLAIMS, RESEMBLES, TwinRegression
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.pair import PART
 
 
-def assess_twin(trial: TwinTrial) -> RecoveryAssessment | None:
+def assess_twin(trial: TwinBootTest) -> RecoveryAssessment | None:
     """Return the comparison of the unmodified twin, with the losses of all its boots."""
     if trial.assessment is None:
         return None
@@ -22,7 +22,7 @@ def assess_twin(trial: TwinTrial) -> RecoveryAssessment | None:
     return _with_losses(trial, trial.assessment, losses)
 
 
-def assess_modified_twin(trial: TwinTrial) -> RecoveryAssessment | None:
+def assess_modified_twin(trial: TwinBootTest) -> RecoveryAssessment | None:
     """Return the comparison after an upgrade or a change, if there was one."""
     first, last = trial.assessment, trial.last.assessment
     if first is None or last is None or last is first:
@@ -37,7 +37,7 @@ def assess_modified_twin(trial: TwinTrial) -> RecoveryAssessment | None:
     return _with_losses(trial, replace(last, changes=changes), losses)
 
 
-def describe_counts(result: RecoveryAssessment | None, trial: TwinTrial) -> str:
+def describe_counts(result: RecoveryAssessment | None, trial: TwinBootTest) -> str:
     """Return what came back, as a further clause of a summary."""
     return f"; {result.describe_pass(trial.settings.inventory.compare)}" if result else ""
 
@@ -48,7 +48,7 @@ def coverage_document(result: RecoveryAssessment | None) -> dict[str, Any] | Non
 
 
 def _with_losses(
-    trial: TwinTrial, result: RecoveryAssessment, losses: Sequence[TwinRegression]
+    trial: TwinBootTest, result: RecoveryAssessment, losses: Sequence[TwinRegression]
 ) -> RecoveryAssessment:
     changes, baseline = result.changes, trial.expected.baseline
     guests = running_guests(baseline.state)
@@ -76,7 +76,7 @@ def _with_losses(
     return replace(result, changes=changes.model_copy(update=update))
 
 
-def _gaps(trial: TwinTrial, losses: Sequence[TwinRegression]) -> Iterator[str]:
+def _gaps(trial: TwinBootTest, losses: Sequence[TwinRegression]) -> Iterator[str]:
     """Yield a line for each guest that was not wholly compared, and then for each other item."""
     baseline = trial.expected.baseline
     guests = running_guests(baseline.state)

@@ -17,11 +17,11 @@ SUITE = "trixie"
 FETCH_TIMEOUT_S = paced(900.0)
 
 
-class NotFetched(Exception):
+class PackageDownloadError(Exception):
     """The packages could not be fetched; the message gives the reason."""
 
 
-class NoMmdebstrap(NotFetched):
+class MmdebstrapMissingError(PackageDownloadError):
     """The packages could not be fetched because mmdebstrap is not installed."""
 
 
@@ -40,13 +40,13 @@ def unpack(
 ) -> Path:
     """Return the directory with these packages and their dependencies, fetching them only once.
 
-    ``finish`` gets a new directory before it is put in place. Raises ``NotFetched``.
+    ``finish`` gets a new directory before it is put in place. Raises ``PackageDownloadError``.
     """
     tree = cache_directory() / f"{name}-{SUITE}"
     if tree.is_dir():
         return tree
     if shutil.which("mmdebstrap") is None:
-        raise NoMmdebstrap(
+        raise MmdebstrapMissingError(
             "to download it, install mmdebstrap (Debian, Ubuntu: sudo apt install mmdebstrap)"
         )
     report(f"fetching {', '.join(packages)} from Debian into {tree} (once)")
@@ -61,7 +61,7 @@ def unpack(
                 finish(partial)
                 partial.rename(tree)
     except (OSError, subprocess.SubprocessError) as error:
-        raise NotFetched(f"the download from Debian failed ({error})") from None
+        raise PackageDownloadError(f"the download from Debian failed ({error})") from None
     return tree
 
 

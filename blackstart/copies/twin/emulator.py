@@ -33,7 +33,7 @@ FIRMWARE = (
 
 
 @dataclass(frozen=True, slots=True)
-class QemuBuild:
+class QemuInstallation:
     """A QEMU: the arguments that start it, its version, and whether KVM works with it."""
 
     command: tuple[str, ...]
@@ -44,7 +44,7 @@ class QemuBuild:
         return f"QEMU {self.version[0]}.{self.version[1]}, {'KVM' if self.kvm else 'emulated'}"
 
 
-def find(report: Callable[[str], None], architecture: str = X86) -> QemuBuild:
+def find(report: Callable[[str], None], architecture: str = X86) -> QemuInstallation:
     """Return the QEMU on the PATH, or else Debian's, which is fetched on first use.
 
     Without KVM an old QEMU is too slow, so a newer one is fetched if that is possible.
@@ -87,16 +87,16 @@ def _firmware_in(root: Path) -> tuple[Path, Path] | None:
     return next((pair for pair in pairs if all(path.is_file() for path in pair)), None)
 
 
-def _examine(command: tuple[str, ...], architecture: str) -> QemuBuild | None:
+def _examine(command: tuple[str, ...], architecture: str) -> QemuInstallation | None:
     """Return ``None`` for a QEMU that does not run or is too old."""
     match = re.search(r"version (\d+)\.(\d+)", _output([*command, "--version"]))
     if match is None or (version := (int(match[1]), int(match[2]))) < OLDEST:
         return None
-    return QemuBuild(command, version, architecture == X86 and kvm_works(command))
+    return QemuInstallation(command, version, architecture == X86 and kvm_works(command))
 
 
 @cache
-def machine_types(emulator: QemuBuild) -> frozenset[str]:
+def machine_types(emulator: QemuInstallation) -> frozenset[str]:
     """Return the values that a QEMU accepts for ``-machine``."""
     listed = _output([*emulator.command, "-machine", "help"]).splitlines()[1:]
     return frozenset(line.partition(" ")[0] for line in listed)
@@ -179,7 +179,7 @@ def _fetch(report: Callable[[str], None], architecture: str = X86, need: str = "
         raise Unproven(f"{missing}; {remedy}")
     try:
         return debian.unpack(name, packages, report)
-    except debian.NoMmdebstrap as error:
+    except debian.MmdebstrapMissingError as error:
         raise Unproven(f"{missing}; {remedy}") from error
-    except debian.NotFetched as error:
+    except debian.PackageDownloadError as error:
         raise Unproven(f"{missing}, and {error}; {remedy}") from error

@@ -20,7 +20,7 @@ from blackstart.copies.twin.loss import (
     TwinLimitation,
     TwinRegression,
 )
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
@@ -39,7 +39,7 @@ def describe(loss: TwinRegression) -> str:
     return f"{text}; unproven, because {loss.lack.reason}" if loss.lack else text
 
 
-def evidence_of(loss: TwinRegression, trial: TwinTrial) -> tuple[str, ...]:
+def evidence_of(loss: TwinRegression, trial: TwinBootTest) -> tuple[str, ...]:
     """Return the evidence of a loss, with the screenshot if the twin got stuck."""
     is_stuck = any(line.startswith("console: ") for line in loss.evidence)
     if trial.screenshot and is_stuck and loss.check != GUESTS:  # a guest has its own
@@ -48,10 +48,10 @@ def evidence_of(loss: TwinRegression, trial: TwinTrial) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class FindingFactory:
+class TwinFindingFactory:
     """Builds a trial's findings for the checks in ``claims``; ``details`` are further evidence."""
 
-    trial: TwinTrial
+    trial: TwinBootTest
     claims: Mapping[str, str]
     origin: FindingOrigin = FindingOrigin.MODIFIED_TWIN
     harms: tuple[str, ...] = ()
@@ -98,13 +98,13 @@ class FindingFactory:
                 yield self.finding(check, Verdict.PASS, evidence=self.details)
 
 
-def findings(trial: TwinTrial, command: str) -> Iterator[Finding]:
+def findings(trial: TwinBootTest, command: str) -> Iterator[Finding]:
     """Yield a finding for each loss, and a pass for each check that was carried out without one.
 
     ``command`` is the one that runs this twin again.
     """
 
-    report = FindingFactory(trial, CLAIMS, FindingOrigin.TWIN)
+    report = TwinFindingFactory(trial, CLAIMS, FindingOrigin.TWIN)
     affected: set[str] = set()
     for loss in report.losses:
         finding = (
@@ -131,7 +131,7 @@ def findings(trial: TwinTrial, command: str) -> Iterator[Finding]:
             yield report.finding(check, Verdict.PASS, evidence=evidence)
 
 
-def _failure(report: FindingFactory, loss: TwinRegression, command: str) -> Finding:
+def _failure(report: TwinFindingFactory, loss: TwinRegression, command: str) -> Finding:
     trial = report.trial
     if loss.fix:
         fix = f"on {trial.name}: {loss.fix}"
@@ -143,7 +143,7 @@ def _failure(report: FindingFactory, loss: TwinRegression, command: str) -> Find
 
 
 def _unproven(
-    report: FindingFactory, loss: TwinRegression, lack: TwinLimitation, command: str
+    report: TwinFindingFactory, loss: TwinRegression, lack: TwinLimitation, command: str
 ) -> Finding:
     """Report a lasting lack under a check of its own, so that accepting it hides no failure."""
     trial = report.trial
@@ -160,7 +160,7 @@ def _unproven(
     return report.of_loss(replace(loss, check=COMPLETE, item=loss.subject), fix=fix)
 
 
-def summary(trial: TwinTrial) -> str:
+def summary(trial: TwinBootTest) -> str:
     """Return what was done, for the verdict."""
     if not trial.boots or trial.cache is None:
         return f"no twin of {trial.name} was booted"
@@ -180,7 +180,7 @@ def _boot_kinds(boots: Sequence[str]) -> str:
     return ", ".join(f"{kind} x{n}" if n > 2 else ", ".join([kind] * n) for kind, n in runs)
 
 
-def _guests(trial: TwinTrial) -> str:
+def _guests(trial: TwinBootTest) -> str:
     texts = trial.guests.remarks if trial.guests else []
     if names := trial.booted_guests:
         texts = [f"virtual machines with a twin of their own: {', '.join(names)}", *texts]

@@ -60,7 +60,7 @@ def find(report: Callable[[str], None]) -> GenericArm64Kernel:
 
     try:
         return GenericArm64Kernel(debian.unpack("kernel-arm64", PACKAGES, report, "arm64", index))
-    except debian.NotFetched as error:
+    except debian.PackageDownloadError as error:
         raise Unproven(f"an arm64 twin needs Debian's kernel: {error}") from None
 
 

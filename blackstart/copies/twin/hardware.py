@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from blackstart.copies.twin.emulator import ARM, QemuBuild
+from blackstart.copies.twin.emulator import ARM, QemuInstallation
 from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, HostNic
 
 Address = tuple[int, int, int]
@@ -67,7 +67,7 @@ def needs_full_cpu(host: HostHardwareProfile) -> bool:
 
 def board(
     host: HostHardwareProfile,
-    emulator: QemuBuild,
+    emulator: QemuInstallation,
     cpus: int,
     *,
     nested: bool = False,

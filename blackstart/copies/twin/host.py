@@ -71,7 +71,7 @@ class HostNic:
 
 
 @dataclass(frozen=True, slots=True)
-class SshEndpoints:
+class SshConnectionAddresses:
     """The two ends of our ssh connection, as the host sees them."""
 
     client: str
@@ -107,7 +107,7 @@ class HostHardwareProfile:
     disks: tuple[HostDisk, ...]
     nics: tuple[HostNic, ...]
     segments: tuple[NetworkSegment, ...]
-    login: SshEndpoints | None = None
+    login: SshConnectionAddresses | None = None
     efi: Mapping[str, bytes] | None = None
     dmi: Mapping[str, str] = field(default_factory=dict)
     distributions: tuple[str, ...] = ()
@@ -210,11 +210,11 @@ def _json(answer: sections.ScriptSectionOutput) -> Any:
     return None if answer.error or not answer.lines else json.loads("\n".join(answer.lines))
 
 
-def _login(text: str) -> SshEndpoints | None:
+def _login(text: str) -> SshConnectionAddresses | None:
     if not text:
         return None
     client, _, server, port = (word.removeprefix("::ffff:") for word in text.split())
-    return SshEndpoints(client.partition("%")[0], server.partition("%")[0], int(port))
+    return SshConnectionAddresses(client.partition("%")[0], server.partition("%")[0], int(port))
 
 
 def _efi(lines: Sequence[str]) -> dict[str, bytes] | None:

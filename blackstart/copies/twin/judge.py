@@ -166,7 +166,7 @@ class OmittedVmDevices:
 
 
 @dataclass(frozen=True, slots=True)
-class ApplianceObservation:
+class NoLoginTwinObservation:
     """The twin of a guest without a login. Other attributes are as in ``PreLoginObservation``.
 
     Attributes:
@@ -208,7 +208,7 @@ class ApplianceObservation:
 
 
 def classify_appliance(
-    twin: ApplianceObservation, omitted: OmittedVmDevices
+    twin: NoLoginTwinObservation, omitted: OmittedVmDevices
 ) -> TwinRegression | None:
     """Return why a guest without a login will not serve; ``None`` if it does, or still may."""
     if twin.is_up and not twin.stopped:
@@ -230,7 +230,7 @@ def classify_appliance(
 
 
 def _classify_system(
-    twin: ApplianceObservation, omitted: OmittedVmDevices, devices: TwinLimitation | None
+    twin: NoLoginTwinObservation, omitted: OmittedVmDevices, devices: TwinLimitation | None
 ) -> TwinRegression | None:
     network = (
         TwinLimitation(f"the twin cannot reach {join_first_names(twin.dropped, 3)}")
@@ -257,7 +257,7 @@ def _lack_of_tpm(omitted: OmittedVmDevices) -> TwinLimitation | None:
 
 
 def _classify_firmware(
-    twin: ApplianceObservation, medium: TwinLimitation | None, tpm: TwinLimitation | None
+    twin: NoLoginTwinObservation, medium: TwinLimitation | None, tpm: TwinLimitation | None
 ) -> TwinRegression | None:
     if twin.dead_end is not None and (twin.stopped or twin.silent_s > DEAD_END_S):
         return no_login(BOOTS, twin.dead_end.text, medium)

@@ -22,7 +22,7 @@ from typing import IO, Any, BinaryIO, Self
 
 from blackstart.copies.twin import generic_kernel, hardware, nbd, nvram, overlay
 from blackstart.copies.twin.blocks import DiskBlockCache, anonymous_file
-from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.emulator import QemuInstallation
 from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.link import TwinNetworkLink
 from blackstart.copies.twin.network import UserspaceNetwork
@@ -58,7 +58,7 @@ class TwinVmSpec:
     """
 
     host: HostHardwareProfile
-    emulator: QemuBuild
+    emulator: QemuInstallation
     devices: hardware.QemuDevices
     memory_mib: int
     cpus: int = 1
@@ -307,7 +307,7 @@ class TwinVm:
         return sum(it["stats"]["rd_bytes"] for it in self.execute("query-blockstats"))
 
     def busy_seconds(self) -> float:
-        """Return how long QEMU has run or waited for a processor, which tells busy from idle."""
+        """Return how long QEMU has run or waited for a processor, to detect an idle twin."""
         total = 0
         for task in Path(f"/proc/{self.process.pid}/task").glob("*/schedstat"):
             with suppress(OSError):

@@ -31,7 +31,7 @@ TWIN_TIMEOUT_S = paced(15.0)
 AT_ONCE = 16
 
 
-class WrongAnswer(Exception):
+class UnexpectedProbeResponseError(Exception):
     """A service answered, but not as declared. ``upstream``: it may depend on other machines."""
 
     def __init__(self, message: str, *, upstream: bool = False) -> None:
@@ -57,9 +57,13 @@ def failures(
     def run(probe: TwinProbe) -> tuple[str, TwinRegression] | None:
         try:
             probe.ask(network)
-        except (OSError, dns.exception.DNSException, WrongAnswer) as error:
+        except (OSError, dns.exception.DNSException, UnexpectedProbeResponseError) as error:
             unit = listeners[probe.port].unit if probe.port in listeners else ""
-            upstream = isinstance(error, WrongAnswer) and error.upstream and network.unanswered
+            upstream = (
+                isinstance(error, UnexpectedProbeResponseError)
+                and error.upstream
+                and network.unanswered
+            )
             text, lack = clean(f"{probe.subject}: {error}"), NO_NETWORK if upstream else None
             return probe.port, TwinRegression(SERVICES, probe.subject, text, unit=unit, lack=lack)
         return None
@@ -150,7 +154,9 @@ def _get(address: str, service: Service, ca: Path | None, network: TwinNetworkLi
             await probe.close()
 
     if not (answer := asyncio.run(probe_once())).ok:
-        raise WrongAnswer(answer.detail, upstream=500 <= (answer.status or 0) < 600)
+        raise UnexpectedProbeResponseError(
+            answer.detail, upstream=500 <= (answer.status or 0) < 600
+        )
 
 
 def _resolve(server: str, name: str, expected: set[str], network: TwinNetworkLink) -> None:
@@ -159,10 +165,10 @@ def _resolve(server: str, name: str, expected: set[str], network: TwinNetworkLin
         reply = dns.message.from_wire(network.exchange(server, 53, query.to_wire(), TWIN_TIMEOUT_S))
         if reply.rcode() != dns.rcode.NOERROR:
             upstream = reply.rcode() in (dns.rcode.SERVFAIL, dns.rcode.REFUSED)
-            raise WrongAnswer(dns.rcode.to_text(reply.rcode()), upstream=upstream)
+            raise UnexpectedProbeResponseError(dns.rcode.to_text(reply.rcode()), upstream=upstream)
         records = (it for rrset in reply.answer for it in rrset if hasattr(it, "address"))
         answered = {str(record.to_text()) for record in records}
         wanted = {address for address in expected if ip_address(address).version == version}
         if answered != wanted:
             got = ", ".join(sorted(answered)) or "no address"
-            raise WrongAnswer(f"{got} instead of {', '.join(sorted(wanted))}")
+            raise UnexpectedProbeResponseError(f"{got} instead of {', '.join(sorted(wanted))}")

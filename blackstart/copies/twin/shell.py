@@ -17,14 +17,14 @@ from paramiko import Channel, SSHException
 
 from blackstart.copies.twin.boot import COMMAND_S, twin_target
 from blackstart.copies.twin.findings import describe
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.drivers.ssh.connection import connect_verified
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.ui.streams import unfiltered
 
 
-def visit(trial: TwinTrial, echo: Callable[[str], None]) -> None:
+def visit(trial: TwinBootTest, echo: Callable[[str], None]) -> None:
     """Run shells in the twin until the user leaves one. A reboot there is compared again."""
     losses = trial.losses
     while True:
@@ -51,7 +51,7 @@ def visit(trial: TwinTrial, echo: Callable[[str], None]) -> None:
             echo("After this boot, the twin lacks nothing that the host has.")
 
 
-def _run(trial: TwinTrial, command: str) -> str | None:
+def _run(trial: TwinBootTest, command: str) -> str | None:
     with closing(SshRunner({trial.name: twin_target(trial.machine, trial.expected)})) as runner:
         try:
             return runner.run(trial.name, command, timeout_s=COMMAND_S).stdout
@@ -59,14 +59,14 @@ def _run(trial: TwinTrial, command: str) -> str | None:
             return None
 
 
-def _is_rebooting(trial: TwinTrial) -> bool:
+def _is_rebooting(trial: TwinBootTest) -> bool:
     if trial.machine.has_stopped():
         return True
     state = _run(trial, "systemctl is-system-running; echo answered")
     return state is None or "stopping" in state or "answered" not in state
 
 
-def _session(trial: TwinTrial) -> None:
+def _session(trial: TwinBootTest) -> None:
     # With the host's own name in the prompt, the user could take the host for the twin later.
     _run(trial, f"echo {shlex.quote(f'twin-of-{trial.name}'[:63])} >/proc/sys/kernel/hostname")
     connection = connect_verified(
@@ -95,7 +95,7 @@ def _raw_terminal() -> Iterator[None]:
         termios.tcsetattr(0, termios.TCSADRAIN, saved)
 
 
-def _relay(channel: Channel, trial: TwinTrial) -> None:
+def _relay(channel: Channel, trial: TwinBootTest) -> None:
     terminal = unfiltered(sys.stdout).buffer  # a shell needs its control sequences, as with ssh
     sources = [channel.fileno(), 0]
     size = shutil.get_terminal_size()

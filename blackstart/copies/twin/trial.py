@@ -30,7 +30,7 @@ from blackstart.copies.twin.boot import (
     twin_target,
 )
 from blackstart.copies.twin.comparison import MachineBaseline
-from blackstart.copies.twin.emulator import ARM, QemuBuild
+from blackstart.copies.twin.emulator import ARM, QemuInstallation
 from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
 from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, describe
 from blackstart.copies.twin.hosted import split_tolerated
@@ -91,19 +91,19 @@ class TwinRunSettings:
     """
 
     inventory: Inventory
-    find_emulator: Callable[[str], QemuBuild]
+    find_emulator: Callable[[str], QemuInstallation]
     records: Path
     resources: TwinResourceLimiter = field(default_factory=TwinResourceLimiter)
     authorities: Mapping[str, Path] = field(default_factory=dict)
     limit: int = DEFAULT_LIMIT
     keep_blocks: Path | None = None
     passphrase: Callable[[str, str], str | None] = lambda _host, _prompt: None
-    find_races: Callable[[TwinTrial], None] | None = None
-    visit: Callable[[TwinTrial], None] | None = None
-    boot_guests: Callable[[TwinTrial], Iterable[TwinRegression]] | None = None
+    find_races: Callable[[TwinBootTest], None] | None = None
+    visit: Callable[[TwinBootTest], None] | None = None
+    boot_guests: Callable[[TwinBootTest], Iterable[TwinRegression]] | None = None
 
 
-class TwinTrial:
+class TwinBootTest:
     """The twin of one host. Other threads may read its attributes to show progress.
 
     Attributes:
@@ -134,7 +134,7 @@ class TwinTrial:
         self.logged_in = False
         self.assessment: RecoveryAssessment | None = None
         self.screenshot: Path | None = None
-        self.emulator: QemuBuild | None = None
+        self.emulator: QemuInstallation | None = None
         self.kernel: generic_kernel.GenericArm64Kernel | None = None
         self.cache: DiskBlockCache | None = None
         self.guests: RunningGuestReader | None = None
@@ -209,7 +209,9 @@ class TwinTrial:
                 self.settings.visit(self)
             self._began, self._ended = self._began + time.monotonic() - self._ended, None
 
-    def _plan_for(self, host: HostHardwareProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
+    def _plan_for(
+        self, host: HostHardwareProfile, qemu: QemuInstallation, memory_mib: int
+    ) -> TwinVmSpec:
         assert self.cache is not None
         uefi = host.efi is not None and self.kernel is None
         return TwinVmSpec(

@@ -34,7 +34,7 @@ def clock_offset(read: TimestampedHostState, earlier: float | None = None) -> fl
 
 
 @dataclass(frozen=True, slots=True)
-class TimedFault:
+class FaultPlanWithTimestamps:
     """A fault's plan, with its start and its confirmed end on the drill's monotonic clock."""
 
     plan: FaultPlan

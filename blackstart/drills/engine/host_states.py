@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from blackstart.drills.engine.early_losses import EarlyLossFinder
 from blackstart.drills.engine.failover import FailoverObserver
-from blackstart.drills.engine.fault_windows import TimedFault, clock_offset
+from blackstart.drills.engine.fault_windows import FaultPlanWithTimestamps, clock_offset
 from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillFactsCache, RecoveredHost
 from blackstart.drills.engine.lockouts import read_lockout_risks
 from blackstart.drills.engine.log import DrillLogWriter
@@ -68,7 +68,7 @@ class DrillHostStates:
     """Whether any host was not back yet in its first read after the fault."""
     _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
-    _fault: TimedFault | None = None
+    _fault: FaultPlanWithTimestamps | None = None
     _announced: dict[str, set[str]] = field(default_factory=dict)
     _early_losses: EarlyLossFinder | None = None
 
@@ -170,7 +170,7 @@ class DrillHostStates:
 
     def record_fault(self, plan: FaultPlan, began_at: float) -> None:
         """Record the fault that has just ended, so that comparisons can relate losses to it."""
-        self._fault = TimedFault(plan, began_at, self.site.clock.monotonic())
+        self._fault = FaultPlanWithTimestamps(plan, began_at, self.site.clock.monotonic())
         for name in self._records:
             self._update_window(name)
 

@@ -14,10 +14,10 @@ from blackstart._compat.members import current_keyword
 from blackstart.drills.engine.source import (
     PLAIN,
     Function,
-    Mistake,
+    InvalidExpressionError,
+    NotStaticallyEvaluableError,
     ScenarioVariableScope,
     StaticExpressionEvaluator,
-    Unknown,
     names_bound_in,
 )
 from blackstart.drills.faults.base import Fault
@@ -303,7 +303,7 @@ class FaultBlockLinter:
     def _is_drill(self, node: ast.expr) -> bool:
         try:
             return self._values.evaluate(node) is self.drill
-        except (Unknown, Mistake):
+        except (NotStaticallyEvaluableError, InvalidExpressionError):
             return False
 
     def _as_drill_call(self, statement: ast.stmt) -> tuple[str, ast.Call] | None:
@@ -392,7 +392,7 @@ class FaultBlockLinter:
             return ours and isinstance(value, ast.GeneratorExp | ast.Lambda | ast.Attribute)
         try:
             called = self._values.evaluate(value.func)
-        except (Unknown, Mistake):
+        except (NotStaticallyEvaluableError, InvalidExpressionError):
             return False
         if isinstance(called, FunctionType):
             return bool(called.__code__.co_flags & LAZY)
@@ -404,9 +404,9 @@ class FaultBlockLinter:
             if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load):
                 try:
                     self._values.evaluate(part)
-                except Unknown:
+                except NotStaticallyEvaluableError:
                     continue
-                except Mistake as error:
+                except InvalidExpressionError as error:
                     yield part.lineno, str(error)
 
     def _lint_call(self, method: str, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
@@ -455,9 +455,9 @@ class FaultBlockLinter:
         for node in nodes:
             try:
                 values += list(self._values.evaluate_all([node]))
-            except Unknown:
+            except NotStaticallyEvaluableError:
                 whole = False
-            except Mistake as error:
+            except InvalidExpressionError as error:
                 whole = False
                 wrong.append((node.lineno, str(error)))
         return values, wrong, whole

@@ -106,11 +106,11 @@ def names_bound_in(node: ast.AST) -> set[str]:
     return found
 
 
-class Unknown(Exception):
+class NotStaticallyEvaluableError(Exception):
     """Raised when an expression cannot be evaluated without running the scenario."""
 
 
-class Mistake(Exception):
+class InvalidExpressionError(Exception):
     """Raised when an expression would fail at run time; the message describes the error."""
 
 
@@ -133,7 +133,10 @@ class StaticExpressionEvaluator:
     ran: bool = False
 
     def evaluate(self, node: ast.expr) -> object:  # noqa: PLR0911 - one per kind of node
-        """Return the value of an expression. Raises ``Unknown`` or ``Mistake``."""
+        """Return the value of an expression.
+
+        Raises ``NotStaticallyEvaluableError`` or ``InvalidExpressionError``.
+        """
         match node:
             case ast.Constant():
                 return node.value
@@ -153,7 +156,7 @@ class StaticExpressionEvaluator:
                 return ast.unparse(node)
             case ast.Lambda():
                 return lambda: None
-        raise Unknown
+        raise NotStaticallyEvaluableError
 
     def evaluate_all(self, nodes: Iterable[ast.expr]) -> Iterator[object]:
         """Yield the values of arguments or elements, expanding starred ones."""
@@ -168,17 +171,19 @@ class StaticExpressionEvaluator:
             if isinstance(several, tuple | list | str):
                 yield from several
             elif isinstance(several, Iterable):
-                raise Unknown  # iterating would consume it
+                raise NotStaticallyEvaluableError  # iterating would consume it
             else:
                 shown = getattr(several, "__name__", None) or type(several).__name__
-                raise Mistake(f"{shown} cannot be unpacked with *; call it first: *{shown}(...)")
+                raise InvalidExpressionError(
+                    f"{shown} cannot be unpacked with *; call it first: *{shown}(...)"
+                )
 
     def record_assignment(self, statement: ast.Assign) -> None:
         """Record the names that an assignment binds, with their value if it can be evaluated."""
         names = [it.id for it in statement.targets if isinstance(it, ast.Name)]
         try:
             known = dict.fromkeys(names, self.evaluate(statement.value))
-        except (Unknown, Mistake):
+        except (NotStaticallyEvaluableError, InvalidExpressionError):
             known, self.ran = {}, True
         self.mark_names_unknown(statement)
         self.known |= known
@@ -194,43 +199,45 @@ class StaticExpressionEvaluator:
         if name in names:
             value = names[name]
             if self.ran and value is not self.drill and not isinstance(value, FIXED):
-                raise Unknown
+                raise NotStaticallyEvaluableError
             return value
         if name in self.meanwhile:
-            raise Unknown
+            raise NotStaticallyEvaluableError
         if hasattr(builtins, name):
             return getattr(builtins, name)
         if name in self.bound or self.place.is_local(name):
-            raise Unknown
-        raise Mistake(f"the name {name!r} is not defined; import it or fix the spelling")
+            raise NotStaticallyEvaluableError
+        raise InvalidExpressionError(
+            f"the name {name!r} is not defined; import it or fix the spelling"
+        )
 
     def _evaluate_attribute(self, owner: object, name: str) -> object:
         if owner is self.drill:
             if name == "inventory":
                 return self.inventory
-            raise Unknown
+            raise NotStaticallyEvaluableError
         if isinstance(owner, (ModuleType, *PLAIN)):
             try:
                 return getattr(owner, name)
             except AttributeError as error:
-                raise Mistake(str(error)) from None
+                raise InvalidExpressionError(str(error)) from None
         # Reading a property could run any code; looking up a method is safe.
         found = inspect.getattr_static(owner, name, None)
         if isinstance(found, FunctionType):
             return getattr(owner, name)
-        raise Unknown
+        raise NotStaticallyEvaluableError
 
     def _evaluate_call(self, node: ast.Call) -> object:
         makes = self.evaluate(node.func)
         if not isinstance(makes, FunctionType) or not makes.__module__.startswith(MAKERS):
-            raise Unknown
+            raise NotStaticallyEvaluableError
         if "site" in inspect.signature(makes).parameters:
-            raise Unknown
+            raise NotStaticallyEvaluableError
         words = {it.arg: self.evaluate(it.value) for it in node.keywords if it.arg is not None}
         if len(words) < len(node.keywords):
-            raise Unknown
+            raise NotStaticallyEvaluableError
         given = tuple(self.evaluate_all(node.args))
         try:
             return makes(*given, **words)
         except Exception as error:
-            raise Mistake(f"{type(error).__name__}: {error}") from None
+            raise InvalidExpressionError(f"{type(error).__name__}: {error}") from None

@@ -49,7 +49,7 @@ def code_stamp(function: Callable[..., object]) -> str:
 
 
 @dataclass(frozen=True)
-class DrillCache(Generic[T]):
+class PerDrillResultCache(Generic[T]):
     """The results of ``compute``, which must depend only on the files of a drill's directory."""
 
     name: str

@@ -17,7 +17,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan
-from blackstart.drills.safety.drill_cache import DrillCache
+from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedDrillJournal, journals, read
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
@@ -112,7 +112,7 @@ def _has_no_open_fault(directory: Path) -> bool:
     return False
 
 
-_CLOSED = DrillCache("closed", bool, _has_no_open_fault)
+_CLOSED = PerDrillResultCache("closed", bool, _has_no_open_fault)
 
 
 def open_faults_of_other_sites(

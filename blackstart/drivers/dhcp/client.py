@@ -67,7 +67,7 @@ class DhcpOption(IntEnum):
     END = 255
 
 
-class Malformed(ValueError):
+class MalformedDhcpMessageError(ValueError):
     """The bytes are not a valid DHCP message."""
 
 
@@ -110,25 +110,30 @@ def encode(message: DhcpMessage) -> bytes:
 
 
 def decode(data: bytes) -> DhcpMessage:
-    """Decode a server's message. Raises ``Malformed`` if it is invalid or truncated."""
+    """Decode a server's message.
+
+    Raises ``MalformedDhcpMessageError`` if it is invalid or truncated.
+    """
     if len(data) < _FIXED.size:
-        raise Malformed(
+        raise MalformedDhcpMessageError(
             f"the message has {len(data)} bytes, but a DHCP message has at least {_FIXED.size}"
         )
     fields = _FIXED.unpack_from(data)
     operation, hardware, length, xid = *fields[:3], fields[4]
     held, given, chaddr, name, file, cookie = *fields[7:9], *fields[11:15]
     if (operation, hardware, length) != (2, _ETHERNET, _MAC_BYTES):
-        raise Malformed("the message is not a server's reply to an Ethernet client")
+        raise MalformedDhcpMessageError("the message is not a server's reply to an Ethernet client")
     if cookie != _COOKIE:
-        raise Malformed("the message is BOOTP without the DHCP magic cookie")
+        raise MalformedDhcpMessageError("the message is BOOTP without the DHCP magic cookie")
     options = _parse_options(data[_FIXED.size :], name, file)
     kind = options.get(DhcpOption.MESSAGE_TYPE, b"")
     if len(kind) != 1 or kind[0] not in set(DhcpMessageType):
-        raise Malformed(f"invalid DHCP message type: {kind.hex() or 'missing'}")
+        raise MalformedDhcpMessageError(f"invalid DHCP message type: {kind.hex() or 'missing'}")
     lease = options.get(DhcpOption.LEASE_TIME)
     if lease is not None and len(lease) != 4:
-        raise Malformed(f"the lease time option has {len(lease)} bytes instead of 4")
+        raise MalformedDhcpMessageError(
+            f"the lease time option has {len(lease)} bytes instead of 4"
+        )
     return DhcpMessage(
         kind=DhcpMessageType(kind[0]),
         xid=xid,
@@ -143,7 +148,9 @@ def decode(data: bytes) -> DhcpMessage:
 def _address_option(options: dict[int, bytes], option: DhcpOption) -> IPv4Address | None:
     value = options.get(option)
     if value is not None and len(value) != 4:
-        raise Malformed(f"option {option} has {len(value)} bytes, so it is not an IPv4 address")
+        raise MalformedDhcpMessageError(
+            f"option {option} has {len(value)} bytes, so it is not an IPv4 address"
+        )
     return IPv4Address(value) if value is not None else None
 
 
@@ -153,7 +160,7 @@ def _parse_options(body: bytes, name: bytes, file: bytes) -> dict[int, bytes]:
     _merge_options(found, body)
     overload = found.get(DhcpOption.OVERLOAD, b"\0")
     if len(overload) != 1 or overload[0] > 3:
-        raise Malformed(f"invalid value of the overload option: {overload.hex()}")
+        raise MalformedDhcpMessageError(f"invalid value of the overload option: {overload.hex()}")
     for bit, field in ((1, file), (2, name)):
         if overload[0] & bit:
             _merge_options(found, field)
@@ -177,10 +184,10 @@ def _iter_options(field: bytes) -> Iterator[tuple[int, bytes]]:
         length = field[at] if at < len(field) else len(field)
         value = field[at + 1 : at + 1 + length]
         if len(value) != length:
-            raise Malformed(f"DHCP option {code} is truncated")
+            raise MalformedDhcpMessageError(f"DHCP option {code} is truncated")
         yield code, value
         at += 1 + length
-    raise Malformed("the DHCP options have no end marker")
+    raise MalformedDhcpMessageError("the DHCP options have no end marker")
 
 
 # --- The client
@@ -209,7 +216,7 @@ _OWN_MAC = re.compile(r"[0-9a-f][26ae](:[0-9a-f]{2}){5}")
 
 
 @dataclass(frozen=True, slots=True)
-class DhcpEndpoints:
+class DhcpSocketAddresses:
     """The interface that DHCP packets are bound to, and the server and client endpoints."""
 
     interface: str
@@ -253,7 +260,7 @@ class DhcpClientLease:
 class DhcpClient:
     """A DHCP client for one interface and one MAC address. Timeouts are in seconds."""
 
-    def __init__(self, wire: DhcpEndpoints, mac: str = MAC) -> None:
+    def __init__(self, wire: DhcpSocketAddresses, mac: str = MAC) -> None:
         """Create a client. Raises ``UsageError`` if the MAC address may belong to a real NIC."""
         if not _OWN_MAC.fullmatch(mac):
             raise UsageError(
@@ -376,7 +383,7 @@ def _decode_own_reply(data: bytes, asked: DhcpMessage) -> DhcpMessage | None:
     """Decode a reply to this request; return ``None`` for invalid or other clients' replies."""
     try:
         answer = decode(data)
-    except Malformed:
+    except MalformedDhcpMessageError:
         return None
     return answer if (answer.xid, answer.mac) == (asked.xid, asked.mac) else None
 
@@ -402,7 +409,10 @@ class DhcpLeaseTester:
     """The ``DhcpLeaseTesterProtocol`` implementation, based on ``DhcpClient``."""
 
     def __init__(
-        self, *, answer_s: float = OFFER_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints
+        self,
+        *,
+        answer_s: float = OFFER_S,
+        wire: Callable[[str], DhcpSocketAddresses] = DhcpSocketAddresses,
     ) -> None:
         """Set ``answer_s`` as the timeout of each of the three requests."""
         self._answer_s = answer_s
@@ -466,7 +476,10 @@ class DhcpOfferScanner:
     """The ``DhcpScannerProtocol`` implementation, based on ``DhcpClient``."""
 
     def __init__(
-        self, *, window_s: float = LISTEN_S, wire: Callable[[str], DhcpEndpoints] = DhcpEndpoints
+        self,
+        *,
+        window_s: float = LISTEN_S,
+        wire: Callable[[str], DhcpSocketAddresses] = DhcpSocketAddresses,
     ) -> None:
         """Set how long to listen; the whole window is always used, to catch a second server."""
         self._window_s = window_s

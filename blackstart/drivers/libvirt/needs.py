@@ -19,9 +19,9 @@ from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, i
 
 from blackstart.drivers.sections import (
     HIDDEN,
-    NotUnderstood,
     ScriptSection,
     ShellScriptFile,
+    UnexpectedOutputError,
     shell_section,
 )
 from blackstart.model.hosts.fstab import is_ip_address
@@ -136,7 +136,7 @@ def parse_xml_documents(lines: Iterable[str]) -> list[Element]:
         # Each begins with its root element, so none can declare an entity.
         return [fromstring(it[0]) for it in _DOCUMENT.finditer("\n".join(lines))]  # noqa: S314
     except ParseError as error:
-        raise NotUnderstood(f"XML: {error}") from error
+        raise UnexpectedOutputError(f"XML: {error}") from error
 
 
 def strip_definitions(lines: Iterable[str]) -> tuple[str, ...]:

@@ -21,7 +21,7 @@ from blackstart.drivers.https import (
     HttpResponse,
     HttpTimeouts,
     JsonApiClient,
-    NoTls,
+    PortWithoutTlsError,
     TlsVerifyOptions,
 )
 from blackstart.drivers.tls import TlsCertificateReader
@@ -149,8 +149,8 @@ class MaasApiClient:
         bounds = HttpTimeouts(CONNECT_S, READ_S, CALL_S)
         try:
             answer = self._api.request(method, f"/{path}", bounds, query=query)
-        except NoTls as error:
-            raise NoTls(
+        except PortWithoutTlsError as error:
+            raise PortWithoutTlsError(
                 f"{error}, or set the URL to {self._url.replace('https', 'http', 1)}"
             ) from None
         except ConnectionBroken:

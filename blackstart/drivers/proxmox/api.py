@@ -25,8 +25,8 @@ from proxmoxer.backends.https import Backend
 from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, ReadTimeoutError
 
 from blackstart.drivers.https import (
+    ResponseTooLargeError,
     TlsVerifyOptions,
-    TooLarge,
     describe_tls_failure,
     error_class_for,
     limit_response_size,
@@ -332,7 +332,7 @@ def to_driver_error(endpoint: _ProxmoxNodeClient, path: str, error: Exception) -
             kind = error_class_for(cause)
             words = f"{node}: {describe_tls_failure(error, endpoint.declared)}"
             words += _DENIED if cause.code == "closed" else ""
-        case TooLarge():
+        case ResponseTooLargeError():
             kind, words = Rejected, f"{node}: {error}"
         case requests.exceptions.TooManyRedirects():
             kind = Rejected

@@ -14,7 +14,7 @@ from blackstart.drivers.endpoint_results import (
 )
 from blackstart.drivers.hypervisor import (
     ClusterDrivers,
-    DriverContext,
+    DriverDependencies,
     HypervisorDriver,
     HypervisorDriverSet,
 )
@@ -57,7 +57,7 @@ class ProxmoxDriver(HypervisorDriver):
     api = "proxmox"
     signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
-    def connect(self, wires: DriverContext) -> HypervisorDriverSet | None:
+    def connect(self, wires: DriverDependencies) -> HypervisorDriverSet | None:
         """Build the drivers, if the inventory has ``proxmox:``."""
         access, clock = wires.inventory.proxmox, wires.clock
         if access is None:
@@ -74,7 +74,7 @@ class ProxmoxDriver(HypervisorDriver):
         guests = ProxmoxGuestDriver(api, guests_on_hypervisor(wires.inventory, self.api), clock)
         return HypervisorDriverSet(guests, cluster)
 
-    def doctor_tests(self, wires: DriverContext) -> Mapping[str, Question]:
+    def doctor_tests(self, wires: DriverDependencies) -> Mapping[str, Question]:
         """Return the doctor's tests: one for each node's API, and one for the token."""
         inventory = wires.inventory
         access, nodes = inventory.proxmox, proxmox_cluster_members(inventory)
@@ -100,7 +100,7 @@ class ProxmoxDriver(HypervisorDriver):
         return questions
 
 
-def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClientProtocol:
+def create_client(wires: DriverDependencies, access: ProxmoxAccess) -> ProxmoxClientProtocol:
     """Return the cluster's client: HTTPS with a token, pvesh over ssh without one."""
     inventory = wires.inventory
     nodes = proxmox_cluster_members(inventory)
@@ -112,7 +112,7 @@ def create_client(wires: DriverContext, access: ProxmoxAccess) -> ProxmoxClientP
 
 
 def create_https_client(
-    wires: DriverContext, access: ProxmoxAccess, nodes: tuple[str, ...]
+    wires: DriverDependencies, access: ProxmoxAccess, nodes: tuple[str, ...]
 ) -> ProxmoxApiClient:
     """Create an HTTPS client for these nodes, which is closed together with the site."""
     declared = wires.inventory.nodes

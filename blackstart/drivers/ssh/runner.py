@@ -27,7 +27,7 @@ from blackstart.drivers.ssh.link import SharedSshConnection
 from blackstart.drivers.sudo import STARTED, RootAccessMode
 from blackstart.drivers.timeouts import (
     TIMEOUT_EXITS,
-    Abandoned,
+    ThreadCallTimeoutError,
     call_with_timeout,
     with_remote_timeout,
 )
@@ -152,7 +152,7 @@ class SshRunner:
             )
         except TimedOut as error:
             error.host = link.host
-            if isinstance(error, Abandoned):
+            if isinstance(error, ThreadCallTimeoutError):
                 link.close_in_background()
             raise
 

@@ -140,7 +140,7 @@ def endpoint(text: str) -> str:
     return f"{bracket_ipv6(address)}:{port}" if address.version == 6 else text
 
 
-class NoAddress(ValueError):
+class InvalidIpAddressError(ValueError):
     """Raised for text that is neither an IPv4 nor an IPv6 address."""
 
 
@@ -148,7 +148,7 @@ def _parse_ip(value: object) -> Ip:
     try:
         return ip_address(value)  # type: ignore[arg-type]
     except ValueError:
-        raise NoAddress(str(value)) from None
+        raise InvalidIpAddressError(str(value)) from None
 
 
 def _require_host_address(address: Ip) -> Ip:

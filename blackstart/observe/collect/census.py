@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from blackstart.drivers.hypervisor import DriverContext
+from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
@@ -42,7 +42,7 @@ HOST_S = paced(40.0)
 GUESTS_S = paced(90.0)
 
 
-def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredSiteWorkloads:
+def take_census(wires: DriverDependencies, *, containers: bool) -> UndeclaredSiteWorkloads:
     """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
     hosts = gather(
@@ -72,7 +72,9 @@ def take_census(wires: DriverContext, *, containers: bool) -> UndeclaredSiteWork
     return census.model_copy(update={"nodes_of": nodes_of})
 
 
-def _take_host_census(wires: DriverContext, host: str, containers: bool) -> UndeclaredHostWorkloads:
+def _take_host_census(
+    wires: DriverDependencies, host: str, containers: bool
+) -> UndeclaredHostWorkloads:
     inventory = wires.inventory
     seen = read_contents(wires.runner, inventory, host, containers=containers, timeout_s=HOST_S)
     is_node = host in inventory.nodes
@@ -98,7 +100,7 @@ def _take_host_census(wires: DriverContext, host: str, containers: bool) -> Unde
 
 
 def _detect_hypervisor(
-    wires: DriverContext, node: str, seen: HostWorkloads
+    wires: DriverDependencies, node: str, seen: HostWorkloads
 ) -> UndeclaredHostWorkloads:
     """Detect a node's hypervisor, and list the guests on it that the inventory omits.
 
@@ -142,7 +144,7 @@ def _candidate_hypervisors(
 
 
 def _undeclared_domains(
-    wires: DriverContext, node: str, tried: UndeclaredHostWorkloads, *, is_own: bool
+    wires: DriverDependencies, node: str, tried: UndeclaredHostWorkloads, *, is_own: bool
 ) -> Domains:
     inventory: Inventory = wires.inventory
     if not is_own:
@@ -155,7 +157,7 @@ def _undeclared_domains(
 
 
 def _with_proxmox_guests(
-    wires: DriverContext, census: UndeclaredSiteWorkloads
+    wires: DriverDependencies, census: UndeclaredSiteWorkloads
 ) -> UndeclaredSiteWorkloads:
     inventory = wires.inventory
     members = proxmox_cluster_members(inventory)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 
 from blackstart.drivers.base import K3sClientProtocol
-from blackstart.drivers.dhcp.client import CLIENT_PORT, DhcpEndpoints
+from blackstart.drivers.dhcp.client import CLIENT_PORT, DhcpSocketAddresses
 from blackstart.drivers.endpoint_results import (
     Question,
     misconfigured_result,
@@ -164,7 +164,7 @@ def check_dhcp_interface(
             misconfigured_result(thing, f"this machine's {name} is down", f"ip link set {name} up"),
         )
     try:
-        DhcpEndpoints(name).open().close()
+        DhcpSocketAddresses(name).open().close()
     except OSError as error:
         fix = f"find the program that uses the port: ss -ulpn sport = :{CLIENT_PORT}"
         if error.errno in (errno.EPERM, errno.EACCES):

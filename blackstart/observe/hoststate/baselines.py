@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from blackstart.observe.hoststate.behaviour.history import ASPECTS
-from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour, ServiceResource
+from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour, ServiceRuntimeResource
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 
@@ -66,9 +66,9 @@ def _with_baseline_parts(baseline: HostState, latest: HostState) -> HostState:
 def _renew_service(was: ServiceBehaviour, now: ServiceBehaviour) -> ServiceBehaviour | None:
     if not now.is_same_run(was):
         return None
-    aspects: dict[str, dict[str, ServiceResource]] = {aspect: {} for aspect in ASPECTS}
+    aspects: dict[str, dict[str, ServiceRuntimeResource]] = {aspect: {} for aspect in ASPECTS}
     for aspect, key, item in _items(now):
-        earlier: ServiceResource | None = getattr(was, aspect).get(key)
+        earlier: ServiceRuntimeResource | None = getattr(was, aspect).get(key)
         if earlier is None or not (earlier.is_fleeting or earlier.id == item.id):
             return None
         learned = earlier.model_dump(include=_LEARNED_FROM_TWO_READS)
@@ -80,7 +80,7 @@ def _services(state: HostState) -> Mapping[str, ServiceBehaviour]:
     return state.behaviour.value.services if state.behaviour.value else {}
 
 
-def _items(service: ServiceBehaviour) -> Iterator[tuple[str, str, ServiceResource]]:
+def _items(service: ServiceBehaviour) -> Iterator[tuple[str, str, ServiceRuntimeResource]]:
     for aspect in ASPECTS:
         for key, item in getattr(service, aspect).items():
             yield aspect, key, item

@@ -504,7 +504,7 @@ class ServiceDirectoryState(Record):
 _NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
-class DaemonResource(Record):
+class ResourceServedByDaemon(Record):
     """Something that the daemon of ``owner`` has in working order, such as a DNS zone.
 
     A proxy's backend (``is_backend``) may run on another machine.
@@ -582,7 +582,7 @@ class HostState(Record):
     routes: Observed[dict[str, str]] = _NOT_READ
     answers: Observed[dict[str, ServiceProbeExchange]] = _NOT_READ
     shares: Observed[dict[str, str]] = _NOT_READ
-    daemons: Observed[dict[str, DaemonResource]] = _NOT_READ
+    daemons: Observed[dict[str, ResourceServedByDaemon]] = _NOT_READ
     programs: Observed[dict[str, str]] = _NOT_READ
     jobs: Observed[dict[str, ScheduledJobFiles]] = _NOT_READ
     sockets: Observed[dict[str, UnixSocket]] = _NOT_READ

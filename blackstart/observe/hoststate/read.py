@@ -29,7 +29,11 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.subject import HostScriptOutput, HostStateTopic, Unknown
+from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
+    HostStateTopic,
+    UnreadableHostStateError,
+)
 from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.clusters import known_kinds
@@ -98,7 +102,7 @@ def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observe
     source = subject.sections[0].source if subject.sections else "python3"
     try:
         return Observed(source=source, value=subject.parse(output))
-    except Unknown as error:
+    except UnreadableHostStateError as error:
         return unknown_fact(source, error)
     except (ValueError, LookupError, TypeError) as error:
         return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")

@@ -18,7 +18,7 @@ Lines = tuple[str, ...]
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")
 
 
-class Unknown(Exception):
+class UnreadableHostStateError(Exception):
     """A part of the state cannot be read, for the reason in the message."""
 
 
@@ -30,24 +30,26 @@ class HostScriptOutput:
     report: Mapping[str, Any] | str = NOT_READ
 
     def lines(self, section: str) -> Lines:
-        """Return a section's lines. Raises ``Unknown``.
+        """Return a section's lines. Raises ``UnreadableHostStateError``.
 
         A script prints ``unknown REASON`` if it failed, and ``unavailable REASON`` if this host
         cannot provide the part at all.
         """
         answer = self.sections[section]
         if answer.error is not None:
-            raise Unknown(answer.error)
+            raise UnreadableHostStateError(answer.error)
         for line in (*answer.lines[:1], *answer.lines[-1:]):
             word, _, reason = line.partition(" ")
             if word in ("unknown", "unavailable"):
-                raise Unknown(UNAVAILABLE + reason if word == "unavailable" else reason)
+                raise UnreadableHostStateError(
+                    UNAVAILABLE + reason if word == "unavailable" else reason
+                )
         return answer.lines
 
     def agent(self, key: str) -> Mapping[str, Any]:
-        """Return a part of the agent's report. Raises ``Unknown``."""
+        """Return a part of the agent's report. Raises ``UnreadableHostStateError``."""
         if isinstance(self.report, str):
-            raise Unknown(self.report)
+            raise UnreadableHostStateError(self.report)
         part: Mapping[str, Any] = self.report[key]
         return part
 

@@ -30,7 +30,7 @@ Relay = Callable[[Mapping[str, Any]], dict[str, Any] | str]
 """Runs ``probe/`` on a machine, and returns its report or an error."""
 
 
-class Refused(Rejected):
+class MonitorRequestRefusedError(Rejected):
     """A request must not be repeated: the server has refused it, or the inventory forbids it."""
 
     def __init__(self, text: str, fix: str = "", *, is_excluded: bool = False) -> None:
@@ -59,7 +59,7 @@ class MonitorClient:
     relay: Relay | None
     declared: MonitorServer | None = None
     rack_secrets: Path | None = None
-    _refusal: Refused | None = None
+    _refusal: MonitorRequestRefusedError | None = None
     _names: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def get(self, paths: Mapping[str, str]) -> dict[str, str]:
@@ -95,7 +95,7 @@ class MonitorClient:
 
     def _request(self, method: str, paths: Mapping[str, str], body: str | None) -> dict[str, str]:
         if not self.options.requests:
-            raise Refused("`compare.requests` is false", is_excluded=True)
+            raise MonitorRequestRefusedError("`compare.requests` is false", is_excluded=True)
         if self._refusal is not None:
             raise self._refusal
         request = {"action": "send", "method": method, "paths": paths, "body": body}
@@ -125,16 +125,18 @@ class MonitorClient:
                     scheme, token = "Basic", base64.b64encode(login).decode()
                     register_secret(token)
                 elif not (token.isascii() and token.isprintable()):
-                    raise Refused(f"{declared.auth} is not one line of ASCII text")
+                    raise MonitorRequestRefusedError(
+                        f"{declared.auth} is not one line of ASCII text"
+                    )
                 headers["Authorization"] = f"{scheme} {token}"
         except UsageError as error:
-            raise Refused(str(error)) from None
+            raise MonitorRequestRefusedError(str(error)) from None
         return {"url": declared and declared.url, "headers": headers, "ca": ca}
 
-    def _refusal_in(self, report: Mapping[str, Any]) -> Refused | None:
+    def _refusal_in(self, report: Mapping[str, Any]) -> MonitorRequestRefusedError | None:
         kind = self.server.kind
         if report.get("is_excluded"):
-            return Refused(report["failed"], is_excluded=True)
+            return MonitorRequestRefusedError(report["failed"], is_excluded=True)
         if report.get("tls_url"):
             problem, keys = (
                 "it needs TLS",
@@ -144,12 +146,16 @@ class MonitorClient:
             return None
         elif self.declared and self.declared.auth:
             fix = f"correct `user:` or `auth:` in monitors.servers.{self.server.entry}"
-            return Refused(f"it refused the login: {report['failed']}", fix)
+            return MonitorRequestRefusedError(f"it refused the login: {report['failed']}", fix)
         elif kind == "uptime-kuma":
             problem, keys = "it needs a login", 'auth: "env:KUMA_API_KEY"'
         else:
             problem, keys = "it needs a login", f'user: USER, auth: "env:{kind.upper()}_PASSWORD"'
         if self.declared:
-            return Refused(problem, f"add to monitors.servers.{self.server.entry}: {keys}")
+            return MonitorRequestRefusedError(
+                problem, f"add to monitors.servers.{self.server.entry}: {keys}"
+            )
         entry = f"{kind}: {{kind: {kind}, host: {self.server.machine}, {keys}}}"
-        return Refused(problem, f"add to the inventory: monitors: {{servers: {{{entry}}}}}")
+        return MonitorRequestRefusedError(
+            problem, f"add to the inventory: monitors: {{servers: {{{entry}}}}}"
+        )

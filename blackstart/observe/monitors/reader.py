@@ -20,7 +20,13 @@ from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.observe.monitors import alertmanager, prometheus, uptime_kuma
-from blackstart.observe.monitors.client import TIMEOUT_S, MonitorClient, Refused, Relay, parsing
+from blackstart.observe.monitors.client import (
+    TIMEOUT_S,
+    MonitorClient,
+    MonitorRequestRefusedError,
+    Relay,
+    parsing,
+)
 from blackstart.observe.monitors.labels import LOOPBACK, split_endpoint
 from blackstart.observe.monitors.model import (
     MetricOrigin,
@@ -231,6 +237,6 @@ def _may_run_monitor(state: HostState) -> bool:
 
 def _failed(server: MonitoringServer, error: DriverError) -> MonitorSnapshot:
     snapshot = MonitorSnapshot(server=server, at=time.time(), error=str(error))
-    if isinstance(error, Refused):
+    if isinstance(error, MonitorRequestRefusedError):
         snapshot.fix, snapshot.is_excluded = error.fix, error.is_excluded
     return snapshot

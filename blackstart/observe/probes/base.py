@@ -45,11 +45,11 @@ class ProbeResult:
     from_cache: bool = False
 
 
-class NotAsked(Exception):
+class ProbeRequestSkippedError(Exception):
     """A request could not be sent this time. That says nothing about the target."""
 
 
-class CannotSend(ProbeBroken):
+class ProbeSendError(ProbeBroken):
     """This machine lacks a route or a resource for a request; the next one may succeed."""
 
 
@@ -83,8 +83,8 @@ class Probe(Protocol):
     async def probe_once(self) -> ProbeResult:
         """Send one request and wait at most ``timeout_s`` seconds for the reply.
 
-        Raises ``ProbeBroken`` if this machine is at fault rather than the target, and ``NotAsked``
-        if only this one request could not be sent.
+        Raises ``ProbeBroken`` if this machine is at fault rather than the target, and
+        ``ProbeRequestSkippedError`` if only this one request could not be sent.
         """
 
     async def close(self) -> None:
@@ -110,7 +110,7 @@ def failure_from_error(error: BaseException) -> ProbeResult:
         # An SSLError is an OSError whose number is OpenSSL's: its 1 is not EPERM.
         if isinstance(cause, OSError) and not isinstance(cause, ssl.SSLError) and cause.errno:
             if cause.errno in OURS:
-                raise CannotSend(f"this machine cannot send the probe: {cause}") from error
+                raise ProbeSendError(f"this machine cannot send the probe: {cause}") from error
             detail = os.strerror(cause.errno)
         cause = cause.__cause__ or cause.__context__
     return ProbeResult(False, detail)

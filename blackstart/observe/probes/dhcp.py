@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 
-from blackstart.drivers.dhcp.client import OFFER_S, DhcpClient, DhcpEndpoints
+from blackstart.drivers.dhcp.client import OFFER_S, DhcpClient, DhcpSocketAddresses
 from blackstart.errors import ProbeBroken
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.pace import paced
@@ -29,7 +29,7 @@ class DhcpProbe:
 
     name: str
     subject: str
-    wire: DhcpEndpoints
+    wire: DhcpSocketAddresses
     server: IPv4Address
     timeout_s: float
     max_rate_hz: float | None = MAX_DISCOVERS_HZ

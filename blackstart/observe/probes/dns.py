@@ -31,7 +31,7 @@ from blackstart.drivers.base import Tunnel
 from blackstart.drivers.names import query_through
 from blackstart.errors import DriverError
 from blackstart.model.values.ip_addresses import canonical_address, family
-from blackstart.observe.probes.base import NotAsked, ProbeResult, failure_from_error
+from blackstart.observe.probes.base import ProbeRequestSkippedError, ProbeResult, failure_from_error
 
 MAX_QUERIES_HZ = 5.0
 UNCACHED_EVERY_S = 2.0
@@ -170,11 +170,14 @@ class DnsResolverProbe:
     _refused_at: list[float] = field(default_factory=list, init=False)
 
     async def probe_once(self) -> ProbeResult:
-        """Send one query. Raises ``ProbeBroken``, or ``NotAsked`` after a refusal."""
+        """Send one query.
+
+        Raises ``ProbeBroken``, or ``ProbeRequestSkippedError`` after a refusal.
+        """
         if len(self._refused_at) >= MAX_REFUSALS or any(
             time.monotonic() - at < REFUSAL_PAUSE_S for at in self._refused_at
         ):
-            raise NotAsked("the resolver has refused a query")
+            raise ProbeRequestSkippedError("the resolver has refused a query")
         query = dns.message.make_query(self.query, dns.rdatatype.A)
         try:
             response = await dns.asyncquery.udp(

@@ -28,7 +28,12 @@ from icmplib import (
 
 from blackstart.errors import ProbeBroken
 from blackstart.model.values.ip_addresses import family
-from blackstart.observe.probes.base import NotAsked, OnAnswer, ProbeResult, failure_from_error
+from blackstart.observe.probes.base import (
+    OnAnswer,
+    ProbeRequestSkippedError,
+    ProbeResult,
+    failure_from_error,
+)
 
 # --- Timeouts, with one timer for all requests that expire at about the same time
 #
@@ -176,16 +181,17 @@ class IcmpEchoSocket:
     def send_echo_request(self, address: str, timeout_s: float, on_result: OnAnswer) -> None:
         """Send one echo request, and call ``on_result`` once, within ``timeout_s`` seconds.
 
-        Raises ``OSError``, ``ProbeBroken`` or ``NotAsked`` if the request was not sent.
+        Raises ``OSError``, ``ProbeBroken`` or ``ProbeRequestSkippedError`` if the request was not
+        sent.
         """
         line, destination = self._destinations.get(address) or self._resolve_destination(address)
         number = next(self._sequence) & 0xFFFF
         if number in self._waiting:
-            raise NotAsked("65536 ICMP requests are already waiting for a reply")
+            raise ProbeRequestSkippedError("65536 ICMP requests are already waiting for a reply")
         try:
             line.sock.sendto(line.echo.encode_request(number), destination)
         except BlockingIOError as error:
-            raise NotAsked("the send buffer of the ICMP socket is full") from error
+            raise ProbeRequestSkippedError("the send buffer of the ICMP socket is full") from error
         bound = self._timeouts.requests_expiring_after(timeout_s)
         bound.add(number)
         self._waiting[number] = on_result, timeout_s, bound
@@ -316,7 +322,10 @@ class IcmpProbe:
     max_rate_hz: float | None = None
 
     def send(self, on_result: OnAnswer) -> None:
-        """Send one ping. Raises ``NotAsked``, or ``ProbeBroken`` without permission or route."""
+        """Send one ping.
+
+        Raises ``ProbeRequestSkippedError``, or ``ProbeBroken`` without permission or route.
+        """
         try:
             self.sockets.send_echo_request(self.address, self.timeout_s, on_result)
         except OSError as error:

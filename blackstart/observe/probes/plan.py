@@ -12,7 +12,7 @@ from types import MappingProxyType
 from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
-from blackstart.drivers.dhcp.client import DhcpEndpoints
+from blackstart.drivers.dhcp.client import DhcpSocketAddresses
 from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
@@ -114,7 +114,7 @@ def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
         yield DhcpProbe(
             f"dhcp {name}",
             subject("dhcp", name),
-            DhcpEndpoints(server.interface),
+            DhcpSocketAddresses(server.interface),
             server.address,
             inventory.probing.timeout,
             max_rate_hz=rate_hz / shared_by[server.interface],

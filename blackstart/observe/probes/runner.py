@@ -29,11 +29,11 @@ from blackstart.model.outages.samples import (
 )
 from blackstart.observe.probes.base import (
     CallbackProbe,
-    CannotSend,
-    NotAsked,
     OnAnswer,
     Probe,
+    ProbeRequestSkippedError,
     ProbeResult,
+    ProbeSendError,
 )
 from blackstart.observe.probes.icmp import IcmpProbe
 from blackstart.pace import paced
@@ -185,7 +185,7 @@ class ProbeRunner:
                     outcome = await asyncio.wait_for(
                         probe.probe_once(), probe.timeout_s + OWN_BOUND_S
                     )
-                except (NotAsked, ProbeBroken, TimeoutError) as error:
+                except (ProbeRequestSkippedError, ProbeBroken, TimeoutError) as error:
                     outcome = error
                 if isinstance(outcome, ProbeResult) and outcome.ok:
                     break
@@ -449,9 +449,9 @@ class ProbeRunner:
                         detail=outcome.detail,
                         from_cache=outcome.from_cache,
                     )
-            elif isinstance(outcome, NotAsked):
+            elif isinstance(outcome, ProbeRequestSkippedError):
                 self._count_as_skipped(track)
-            elif isinstance(outcome, CannotSend):
+            elif isinstance(outcome, ProbeSendError):
                 track.unsendable, track.unsendable_at = str(outcome), at
                 self._count_as_skipped(track)
             elif isinstance(outcome, ProbeBroken):

@@ -13,7 +13,7 @@ import click
 
 from blackstart.practice.rack import client, enter, host, lifecycle, record, ssh, status
 from blackstart.practice.rack.demo.drills import DEFECTS
-from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.topology import MAIN, TOPOLOGIES
 from blackstart.runtime.invocation import blackstart_command, program_command
@@ -157,7 +157,9 @@ def execute(command: tuple[str, ...]) -> None:
     """Run a command inside the rack's network, with the current directory and environment."""
     words = command[1:] if command[0] == "--" else command
     if not words:
-        raise HostError("no command was given", f"{program_command()} rack exec -- CMD ...")
+        raise RackPrerequisiteError(
+            "no command was given", f"{program_command()} rack exec -- CMD ..."
+        )
     enter.execute(words)
 
 
@@ -169,7 +171,7 @@ def power(name: str, verb: str) -> None:
     """Switch a machine on or off; 'off' cuts the power without a shutdown."""
     _, machine, guest = status.running_host(name)
     if guest:
-        raise HostError(
+        raise RackPrerequisiteError(
             f"'{name}' is a guest",
             f"switch the power of the machine that hosts the guest: {machine.name}",
         )
@@ -185,7 +187,7 @@ def reset() -> None:
     host.require_root()
     running = record.read()
     if running is None:
-        raise HostError("no rack is up", blackstart_command("rack up"))
+        raise RackPrerequisiteError("no rack is up", blackstart_command("rack up"))
     phases = PhaseProgressDisplay()
     lifecycle.reset(TOPOLOGIES[running.topology], phases)
     click.echo(f"the rack was restored to its saved state ({phases.format_durations()})")

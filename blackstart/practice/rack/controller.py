@@ -21,7 +21,7 @@ from aiohttp import web
 from blackstart.practice.rack import ipmi, redfish, ups_ports
 from blackstart.practice.rack.directories import CONTROLLER_SOCKET, RackDirectory
 from blackstart.practice.rack.disks import seed_hash
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.power import RackMachinePowerControl
 from blackstart.practice.rack.qemu_command import QemuBootFiles
@@ -110,7 +110,7 @@ def command_app(controller: RackSupervisor, topology: RackTopology) -> web.Appli
         holder: object = controller if name is None else controller.machines[name]
         try:
             await getattr(holder, verb)()
-        except MachineError as error:
+        except RackMachineError as error:
             return web.json_response({"problem": error.problem}, status=409)
         return await get_status(request)
 
@@ -193,7 +193,7 @@ def main() -> None:
     settings = RackSupervisorSettings(**json.loads(sys.stdin.read()))
     try:
         asyncio.run(serve(settings))
-    except MachineError as error:
+    except RackMachineError as error:
         log.error("%s", error)
         sys.exit(error.exit_code)
 

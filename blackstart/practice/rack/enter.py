@@ -12,7 +12,7 @@ from typing import NoReturn
 
 from blackstart.pace import VARIABLE
 from blackstart.practice.rack import host, record
-from blackstart.practice.rack.errors import HostError
+from blackstart.practice.rack.errors import RackPrerequisiteError
 from blackstart.practice.rack.network import HANDLE
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import caller_environment, caller_prefix
@@ -57,15 +57,15 @@ def execute(argv: Sequence[str]) -> NoReturn:
     """Replace this process with a command that runs in the rack's network namespace.
 
     The working directory and environment are kept. Under sudo, the command runs as the calling
-    user. Raises ``HostError`` if no rack is up or the command does not exist.
+    user. Raises ``RackPrerequisiteError`` if no rack is up or the command does not exist.
     """
     if rack_home() is None:
-        raise HostError("no rack is up", blackstart_command("rack up"))
+        raise RackPrerequisiteError("no rack is up", blackstart_command("rack up"))
     outside = not is_inside_rack()
     if outside:
         host.require_root()
     if shutil.which(argv[0]) is None:
-        raise HostError(f"there is no command '{argv[0]}'", "check its name and PATH")
+        raise RackPrerequisiteError(f"there is no command '{argv[0]}'", "check its name and PATH")
     words = [*nsenter_prefix(), *caller_prefix(), *argv] if outside else list(argv)
     sys.stdout.flush()
     sys.stderr.flush()
@@ -75,14 +75,14 @@ def execute(argv: Sequence[str]) -> NoReturn:
 def ensure_inside(argv: Sequence[str]) -> None:
     """Restart the current command in the rack's network namespace, unless it is already there.
 
-    ``argv`` is the whole command line, including the interpreter. Raises ``HostError`` if no rack
-    is up, or if an earlier restart failed to enter the namespace.
+    ``argv`` is the whole command line, including the interpreter. Raises ``RackPrerequisiteError``
+    if no rack is up, or if an earlier restart failed to enter the namespace.
     """
     if is_inside_rack():
         return
     entered = str(HANDLE.stat().st_ino) if HANDLE.exists() else ""
     if entered and os.environ.get(ENTERED) == entered:
-        raise HostError(
+        raise RackPrerequisiteError(
             "this command could not enter the rack's network", blackstart_command("rack down")
         )
     os.environ[ENTERED] = entered

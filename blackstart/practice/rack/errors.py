@@ -22,11 +22,11 @@ class RackError(BlackstartError):
         return f"{self.problem}\n  fix: {self.remedy}" if self.remedy else self.problem
 
 
-class HostError(RackError):
+class RackPrerequisiteError(RackError):
     """This computer lacks a requirement of the rack, or another rack is running."""
 
     exit_code = 2
 
 
-class MachineError(RackError):
+class RackMachineError(RackError):
     """A machine did not do what was asked, or not in time."""

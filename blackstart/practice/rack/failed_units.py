@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from blackstart.practice.rack import ssh
 from blackstart.practice.rack.directories import RackDirectory
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.topology import RackMachine, RackTopology
 from blackstart.runtime.invocation import blackstart_command
@@ -58,7 +58,8 @@ class FailedUnitRestarter:
         """Restart the failed units of each degraded machine; return whether there was any.
 
         ``statuses`` has the status that each unready machine reports. The NAS is handled first, and
-        nothing is restarted while it is booting. Raises ``MachineError`` if a unit does not start.
+        nothing is restarted while it is booting. Raises ``RackMachineError`` if a unit does not
+        start.
         """
         machines = sorted(self.topology.machines, key=lambda it: it.role != "nas")
         if any(
@@ -84,7 +85,7 @@ class FailedUnitRestarter:
                 return
             journal = done.stdout or done.stderr
         lines = "".join(f"\n  {line}" for line in journal.splitlines())
-        raise MachineError(
+        raise RackMachineError(
             f"{machine.name}: {units} failed, and a restart did not help{lines}",
             blackstart_command(f"rack ssh {machine.name} -- journalctl -b -p warning"),
         )

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.practice.rack.command import SYSTEM_PATH, stream
-from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import Say
 from blackstart.runtime.directories import SITE_VARIABLE
 from blackstart.runtime.location import caller_environment, caller_prefix, give_to_caller
@@ -54,9 +54,9 @@ def missing_packages() -> list[str]:
 
 
 def require_installable_packages() -> None:
-    """Raise ``HostError`` if packages are missing and there is no apt-get to install them."""
+    """Raise ``RackPrerequisiteError`` if packages are missing and there is no apt-get."""
     if shutil.which("apt-get") is None and (lacking := missing_packages()):
-        raise HostError(
+        raise RackPrerequisiteError(
             f"this computer lacks these packages (Debian's names): {' '.join(lacking)}",
             "install them with this system's package tool, then run this again",
         )
@@ -65,8 +65,9 @@ def require_installable_packages() -> None:
 def ensure_packages(say: Say) -> None:
     """Install the missing packages, on Debian and Ubuntu. This needs root.
 
-    Waits up to 15 minutes if another program is installing packages. Raises ``HostError`` if
-    apt-get fails, and on other systems, where the error lists the packages to install.
+    Waits up to 15 minutes if another program is installing packages. Raises
+    ``RackPrerequisiteError`` if apt-get fails, and on other systems, where the error lists the
+    packages to install.
     """
     lacking = missing_packages()
     if not lacking:
@@ -81,7 +82,7 @@ def ensure_packages(say: Say) -> None:
         for words in (["apt-get", "update"], install):
             _run_apt_get(words, log, quiet, say)
     except RackError as error:
-        raise HostError(
+        raise RackPrerequisiteError(
             f"apt-get could not install: {listing}",
             f"read {log}, then: sudo apt-get install {listing}",
         ) from error
@@ -134,7 +135,7 @@ def require_root() -> None:
     """Restart the current command through sudo, unless it already runs as root.
 
     The caller's environment is passed in a file that only the caller can read, never on the command
-    line. Raises ``HostError`` if sudo is not installed.
+    line. Raises ``RackPrerequisiteError`` if sudo is not installed.
     """
     if os.geteuid() == 0:
         adopt_caller_environment()
@@ -167,7 +168,7 @@ def drop_root() -> None:
 def ask_for_root() -> None:
     """Have sudo prompt for its password now, because a later background process cannot.
 
-    Raises ``HostError`` if sudo is not installed or refuses.
+    Raises ``RackPrerequisiteError`` if sudo is not installed or refuses.
     """
     if os.geteuid() != 0:
         _authenticated_sudo()
@@ -196,19 +197,22 @@ def _authenticated_sudo() -> str:
     """Return the path of sudo, after letting it prompt for a password if necessary."""
     sudo = shutil.which("sudo")
     if sudo is None:
-        raise HostError(
+        raise RackPrerequisiteError(
             "the rack needs root to create its network, and sudo is not installed",
             "run this command as root",
         )
     if subprocess.run([sudo, "--", "true"], check=False).returncode != 0:
-        raise HostError("sudo refused", "run this command as root, or as a user with sudo rights")
+        raise RackPrerequisiteError(
+            "sudo refused", "run this command as root, or as a user with sudo rights"
+        )
     return sudo
 
 
 def adopt_caller_environment() -> None:
     """Load the caller's environment from its file, after this command was restarted through sudo.
 
-    Raises `HostError` if the file cannot be read or does not belong to the caller of sudo.
+    Raises `RackPrerequisiteError` if the file cannot be read or does not belong to the caller of
+    sudo.
     """
     name = os.environ.pop(ENVIRONMENT_FILE, None)
     if name is None:
@@ -217,11 +221,11 @@ def adopt_caller_environment() -> None:
     try:
         owner = path.stat().st_uid
         if owner != int(os.environ.get("SUDO_UID", "-1")):
-            raise HostError(f"{path} does not belong to the caller of sudo")
+            raise RackPrerequisiteError(f"{path} does not belong to the caller of sudo")
         kept = json.loads(path.read_text())
         path.unlink()
     except (OSError, ValueError) as error:
-        raise HostError(f"cannot read the caller's environment: {error}") from error
+        raise RackPrerequisiteError(f"cannot read the caller's environment: {error}") from error
     identity = {key: os.environ[key] for key in ("SUDO_UID", "SUDO_GID", "SUDO_USER")}
     os.environ.clear()
     os.environ.update({**kept, **identity})

@@ -30,7 +30,7 @@ from blackstart.practice.rack import (
 from blackstart.practice.rack.command import SYSTEM_PATH
 from blackstart.practice.rack.controller import RackSupervisorSettings
 from blackstart.practice.rack.directories import CLONE, RUNTIME, RackDirectory, cache
-from blackstart.practice.rack.errors import HostError, MachineError, RackError
+from blackstart.practice.rack.errors import RackError, RackMachineError, RackPrerequisiteError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
@@ -91,14 +91,14 @@ def wait_for_controller(entry: RunningRackRecord) -> None:
     while time.monotonic() < deadline:
         if not entry.is_controller_running:
             said = log.read_text(errors="replace").strip().splitlines() or ["no output"]
-            raise MachineError(f"the rack's controller exited: {said[-1]}", f"read {log}")
+            raise RackMachineError(f"the rack's controller exited: {said[-1]}", f"read {log}")
         try:
             client.call("GET", "/", timeout=2.0)
         except RackError:
             time.sleep(0.1)
         else:
             return
-    raise MachineError(f"the machines did not start in {limit_s:.0f} s", f"read {log}")
+    raise RackMachineError(f"the machines did not start in {limit_s:.0f} s", f"read {log}")
 
 
 # --- Starts and stops a rack, and restores its saved state.
@@ -154,8 +154,8 @@ def up(
     ``fresh`` deletes the disks and the saved state, and boots from scratch. ``take_over`` stops a
     running rack of another clone or topology.
 
-    Raises ``HostError`` if such a rack is running and ``take_over`` is not set. Raises
-    ``MachineError`` if a machine does not become ready; the rack then stays up for inspection.
+    Raises ``RackPrerequisiteError`` if such a rack is running and ``take_over`` is not set. Raises
+    ``RackMachineError`` if a machine does not become ready; the rack then stays up for inspection.
     Ctrl-C stops only a rack that this call started.
     """
     prepare(phases)
@@ -257,7 +257,7 @@ def _refuse_other_rack(
     if running.topology != topology.name:
         whose.append(f"with the topology '{running.topology}'")
     if whose and not take_over:
-        raise HostError(
+        raise RackPrerequisiteError(
             f"another rack {' '.join(whose)} is up on this host",
             f"wait until it is stopped, or replace it: {blackstart_command('rack up --replace')}",
         )
@@ -303,15 +303,15 @@ def _wait_until_ready(
 def reset(topology: RackTopology, phases: PhaseProgressDisplay) -> None:
     """Restore the saved state of every machine, including those that are switched off.
 
-    Raises ``HostError`` if no rack of this clone is up, or if it has no saved state.
+    Raises ``RackPrerequisiteError`` if no rack of this clone is up, or if it has no saved state.
     """
     with lifecycle_lock():
         entry = record.read()
         if entry is None or not entry.is_controller_running:
-            raise HostError("no rack is up", blackstart_command("rack up"))
+            raise RackPrerequisiteError("no rack is up", blackstart_command("rack up"))
         _refuse_other_rack(entry, topology, take_over=False)
         if not entry.home_directory().saved_state_marker.exists():
-            raise HostError(
+            raise RackPrerequisiteError(
                 "this rack has no saved state to restore", blackstart_command("rack up --fresh")
             )
         with phases.phase("restore"):

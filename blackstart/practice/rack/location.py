@@ -76,7 +76,10 @@ class RackAccessLocation(SiteAccessLocation):
         return not image.is_built(cache(), TOPOLOGIES[self._topology].packages)
 
     def enter(self, words: Sequence[str]) -> None:
-        """Restart the command inside the rack's network. Raises ``HostError`` if no rack is up."""
+        """Restart the command inside the rack's network.
+
+        Raises ``RackPrerequisiteError`` if no rack is up.
+        """
         enter.ensure_inside(words)
 
     def run(self, words: Sequence[str], *, keep: bool = False) -> int:

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from typing import Literal
 
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.qemu import QemuProcess
 from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.record import record_machine_process
@@ -132,7 +132,7 @@ class RackMachinePowerControl:
             self._is_resetting = True
             try:
                 await self._start_process()
-            except MachineError as error:
+            except RackMachineError as error:
                 log.error("%s", error)
             finally:
                 self._is_resetting = False
@@ -148,7 +148,7 @@ class RackMachinePowerControl:
                 return
             try:
                 await self._on()
-            except MachineError as error:
+            except RackMachineError as error:
                 log.error("%s", error)
 
     async def _off(self) -> None:
@@ -159,7 +159,7 @@ class RackMachinePowerControl:
 
     def _require_running(self) -> QemuProcess:
         if self._qemu is None or not self._qemu.alive:
-            raise MachineError(f"{self.name} is off")
+            raise RackMachineError(f"{self.name} is off")
         return self._qemu
 
     def _cancel_timer(self) -> None:

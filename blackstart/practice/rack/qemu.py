@@ -11,7 +11,7 @@ from typing import Any
 from qemu.qmp import ConnectError, ExecInterruptedError, QMPClient, StateError
 
 from blackstart.pace import paced
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.qemu_command import QemuBootFiles, command_line, qmp_socket
 from blackstart.practice.rack.topology import RackMachine
 
@@ -49,8 +49,8 @@ class QemuProcess:
     ) -> QemuProcess:
         """Start QEMU with a cold boot or, with ``load``, paused in the machine's saved state.
 
-        Raises ``MachineError`` with QEMU's message if it does not start within 20 s (cold boot) or
-        120 s (saved state).
+        Raises ``RackMachineError`` with QEMU's message if it does not start within 20 s (cold boot)
+        or 120 s (saved state).
         """
         name = machine.name
         words = ["setpriv", "--pdeathsig", "KILL", "--", *command_line(machine, boot)]
@@ -77,7 +77,7 @@ class QemuProcess:
                 process.kill()
             await process.wait()
             if isinstance(error, TimeoutError):
-                raise MachineError(f"{name}: QEMU did not answer within {limit:g} s") from error
+                raise RackMachineError(f"{name}: QEMU did not answer within {limit:g} s") from error
             raise
         return cls(name, process, client, log)
 
@@ -87,7 +87,7 @@ class QemuProcess:
     ) -> None:
         while True:
             if process.returncode is not None:
-                raise MachineError(f"{name}: QEMU exited at once: {_last_line(log)}")
+                raise RackMachineError(f"{name}: QEMU exited at once: {_last_line(log)}")
             try:
                 await client.connect(str(qmp_socket(name)))
             except ConnectError:
@@ -116,12 +116,12 @@ class QemuProcess:
                 return
 
     async def execute(self, command: str, **arguments: object) -> Any:
-        """Run a QMP command. Raises `MachineError` if QEMU does not answer within 20 s."""
+        """Run a QMP command. Raises `RackMachineError` if QEMU does not answer within 20 s."""
         try:
             async with asyncio.timeout(QMP_TIMEOUT_S):
                 return await self._client.execute(command, arguments or None)
         except (TimeoutError, ExecInterruptedError, StateError) as error:
-            raise MachineError(f"{self.name}: QEMU did not answer '{command}'") from error
+            raise RackMachineError(f"{self.name}: QEMU did not answer '{command}'") from error
 
     async def kill(self) -> None:
         """Cut the power: SIGKILL, without a sync."""
@@ -135,7 +135,7 @@ class QemuProcess:
     async def save(self) -> None:
         """Save memory, devices and disks inside the disks' own qcow2 files.
 
-        The machine must be stopped. Raises `MachineError` when it takes more
+        The machine must be stopped. Raises `RackMachineError` when it takes more
         than 120 s or QEMU reports an error.
         """
         await self.execute(
@@ -151,7 +151,9 @@ class QemuProcess:
                         break
                     await asyncio.sleep(0.1)
         except TimeoutError as error:
-            raise MachineError(f"{self.name}: saving took over {SNAPSHOT_TIMEOUT_S:g} s") from error
+            raise RackMachineError(
+                f"{self.name}: saving took over {SNAPSHOT_TIMEOUT_S:g} s"
+            ) from error
         await self.execute("job-dismiss", id="save")
         if "error" in job:
-            raise MachineError(f"{self.name}: cannot save its state: {job['error']}")
+            raise RackMachineError(f"{self.name}: cannot save its state: {job['error']}")

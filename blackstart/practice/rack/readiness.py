@@ -19,7 +19,7 @@ from urllib.parse import urlencode
 from blackstart.model.values.text import join_first
 from blackstart.practice.rack import client, record, ssh
 from blackstart.practice.rack.directories import RackDirectory
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.failed_units import FailedUnitRestarter
 from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.reachability import readiness_ports
@@ -193,7 +193,7 @@ def wait_until_ready(
 ) -> None:
     """Wait until every machine and guest answers, and every machine reports that it is ready.
 
-    Raises ``MachineError``, naming what is missing and why, if:
+    Raises ``RackMachineError``, naming what is missing and why, if:
 
     - a machine makes no progress;
     - a guest is off and nothing will start it;
@@ -291,7 +291,7 @@ class _RackStartupTracker:
     _restarted: bool = False
 
     def record_unready_hosts(self, lacking: Collection[str] | Mapping[str, str]) -> None:
-        """Record which hosts are not ready yet. Raises ``MachineError`` on a kernel panic."""
+        """Record which hosts are not ready yet. Raises ``RackMachineError`` on a kernel panic."""
         now = time.monotonic()
         if lacking != self._lacking:
             self._lacking, self._news_at = lacking, now
@@ -301,7 +301,9 @@ class _RackStartupTracker:
         for machine in self.topology.machines:
             log = self.home.machine_files(machine.name).serial_log
             if log.exists() and "Kernel panic" in log.read_text("utf-8", errors="replace"):
-                raise MachineError(f"{machine.name}: its kernel panicked", f"read the end of {log}")
+                raise RackMachineError(
+                    f"{machine.name}: its kernel panicked", f"read the end of {log}"
+                )
 
     def restart_failed(self, silent: Collection[str], failed: FailedUnitRestarter) -> None:
         """Restart failed units on the hosts of unresponsive guests, once every machine answers."""
@@ -368,13 +370,13 @@ class _RackStartupTracker:
         left = self.slowness * USUAL_S - (time.monotonic() - self.began)
         return f", about {left / 60:.0f} min left" if left > 30 else ""
 
-    def error(self, silent: Collection[str]) -> MachineError:
+    def error(self, silent: Collection[str]) -> RackMachineError:
         """Build the error for hosts that do not answer, with the reasons and a command to debug."""
         found = self._reasons or self._diagnose(silent)
         said = "".join(f"\n  {reason}" for reason in found)
-        return MachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
+        return RackMachineError(f"{', '.join(silent)} did not answer{said}", found[0].look)
 
-    def unready_machines_error(self, lacking: Mapping[str, str]) -> MachineError:
+    def unready_machines_error(self, lacking: Mapping[str, str]) -> RackMachineError:
         """Build the error for a rack whose hosts all answer but whose machines do not
         become ready.
         """
@@ -384,7 +386,7 @@ class _RackStartupTracker:
             [it.name for it in self.topology.guests if f"; {it.name}: " in words]
         )
         look = found[0].look if found else blackstart_command(f"rack ssh {next(iter(lacking))}")
-        return MachineError(f"the rack did not become ready{said}", look)
+        return RackMachineError(f"the rack did not become ready{said}", look)
 
     def _diagnose(self, silent: Collection[str]) -> tuple[NotReadyReason, ...]:
         return diagnose_silent_hosts(self.home, self.topology, silent, self.slowness * ASK_S)
@@ -404,8 +406,8 @@ def set_clocks(home: RackDirectory, topology: RackTopology, slowness: float) -> 
     """Set every machine's system clock from its hardware clock, and verify it.
 
     After a restore, the system clock is behind by the age of the saved state, but the emulated
-    hardware clock is right. Raises ``MachineError`` if a clock is still wrong after a minute (times
-    ``slowness``).
+    hardware clock is right. Raises ``RackMachineError`` if a clock is still wrong after a minute
+    (times ``slowness``).
     """
     with ThreadPoolExecutor(max_workers=len(topology.machines)) as pool:
         for future in [pool.submit(_set_clock, home, m, slowness) for m in topology.machines]:
@@ -427,7 +429,7 @@ def _set_clock(home: RackDirectory, machine: RackMachine, slowness: float) -> No
         ):
             return
         time.sleep(0.2)
-    raise MachineError(
+    raise RackMachineError(
         f"{machine.name}: its clock is still wrong after {slowness * CLOCK_LIMIT_S:.0f} s ({said})",
         blackstart_command("rack up --fresh"),
     )

@@ -17,7 +17,7 @@ from typing import Any, Protocol, get_args
 
 from aiohttp import web
 
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.power import PowerState, RestorePolicy
 from blackstart.practice.rack.topology import RackTopology
 
@@ -302,7 +302,7 @@ class RedfishBmcEmulator:
         log.info("%s: %s", self.machine.name, kind)
         try:
             await act(self.machine)
-        except MachineError as error:
+        except RackMachineError as error:
             raise RedfishError(500, "InternalError", error.problem) from error
         return web.Response(status=204)
 

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.practice.rack import client, record, ssh
-from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.record import RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES, RackGuest, RackMachine
@@ -199,11 +199,11 @@ def add_retried_starts(now: RackStatus) -> RackStatus:
 def running_host(name: str) -> tuple[RunningRackRecord, RackMachine, RackGuest | None]:
     """Return the rack's record and the named machine, or the named guest with its machine.
 
-    Raises `HostError` if no rack is up or it has no such machine or guest.
+    Raises `RackPrerequisiteError` if no rack is up or it has no such machine or guest.
     """
     entry = record.read()
     if entry is None or not entry.is_controller_running:
-        raise HostError("no rack is up", blackstart_command("rack up"))
+        raise RackPrerequisiteError("no rack is up", blackstart_command("rack up"))
     topology = TOPOLOGIES[entry.topology]
     for machine in topology.machines:
         if machine.name == name:
@@ -213,4 +213,6 @@ def running_host(name: str) -> tuple[RunningRackRecord, RackMachine, RackGuest |
                 return entry, machine, guest
     known = [machine.name for machine in topology.machines]
     names = ", ".join([*known, *(guest.name for guest in topology.guests)])
-    raise HostError(f"the rack has no machine or guest '{name}'", f"name one of: {names}")
+    raise RackPrerequisiteError(
+        f"the rack has no machine or guest '{name}'", f"name one of: {names}"
+    )

@@ -21,7 +21,7 @@ from blackstart.model.faults.practice_ups import (
 )
 from blackstart.model.outages.power_history import PowerEvent, PowerStateChange
 from blackstart.pace import paced
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.redfish import BmcPowerOperations
 from blackstart.practice.rack.topology import UPS
 
@@ -36,7 +36,7 @@ STOP_S = paced(180.0)
 RESTORE_S = paced(900.0)
 
 Rearm = Callable[[str], Awaitable[None]]
-"""Restarts NUT on a machine. Raises `MachineError`."""
+"""Restarts NUT on a machine. Raises `RackMachineError`."""
 
 log = logging.getLogger(__name__)
 
@@ -235,11 +235,11 @@ class EmulatedUps:
         }
 
     def start_outage(self, order: PowerSequenceRequest) -> None:
-        """Start a simulated outage. Raises `MachineError` until the previous one is over and
+        """Start a simulated outage. Raises `RackMachineError` until the previous one is over and
         restored.
         """
         if self._course.phase != "idle":
-            raise MachineError(f"the UPS is still {self._course.phase}")
+            raise RackMachineError(f"the UPS is still {self._course.phase}")
         self._outage = EmulatedPowerOutage(order, self._machines, self._consoles)
         self._course, self._asked = PowerSequenceProgress(phase="playing"), asyncio.Event()
         self._task = asyncio.create_task(self._run(self._outage))
@@ -267,7 +267,7 @@ class EmulatedUps:
                     break
                 await outage.advance(time() - began)
                 await asyncio.sleep(TICK_S)
-        except MachineError as error:
+        except RackMachineError as error:
             trouble = error.problem
         self._course = PowerSequenceProgress(
             phase="over",
@@ -297,7 +297,7 @@ class EmulatedUps:
         for name in untouched:
             try:
                 await self._rearm(name)
-            except MachineError as error:  # it has begun to stop meanwhile
+            except RackMachineError as error:  # it has begun to stop meanwhile
                 log.warning("%s", error.problem)
         needs_s = POLLS_S if untouched else 0.0
         while set(outage.states.values()) != {"running"} or outage.seconds_since_change() < needs_s:
@@ -312,7 +312,7 @@ class EmulatedUps:
         hangs = outage.states[name] != "running" and outage.seconds_since_change(name) > STOP_S
         if machine.state == "On" and not hangs:
             return
-        with suppress(MachineError):  # it is tried again
+        with suppress(RackMachineError):  # it is tried again
             await machine.off()
             outage.record_machine_state(name, "off")
             await machine.on()

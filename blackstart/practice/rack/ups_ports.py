@@ -18,7 +18,7 @@ from blackstart.model.outages.power_history import check_history
 from blackstart.pace import paced
 from blackstart.practice.rack import ssh
 from blackstart.practice.rack.directories import RackDirectory
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.redfish import RedfishError
 from blackstart.practice.rack.topology import UPS, RackTopology
 from blackstart.practice.rack.ups import EmulatedUps
@@ -89,7 +89,7 @@ def routes(ups: EmulatedUps) -> list[web.RouteDef]:
             ups.start_outage(order)
         except (ValidationError, ValueError) as error:
             raise RedfishError(400, "ActionParameterValueError", str(error)) from error
-        except MachineError as error:
+        except RackMachineError as error:
             raise RedfishError(409, "PowerStateConflict", error.problem) from error
         return web.Response(status=204)
 
@@ -105,11 +105,11 @@ def routes(ups: EmulatedUps) -> list[web.RouteDef]:
 
 
 async def restart_nut(home: RackDirectory, topology: RackTopology, name: str) -> None:
-    """Restart NUT on a machine. Raises `MachineError`."""
+    """Restart NUT on a machine. Raises `RackMachineError`."""
     address = topology.machine(name).address
     try:
         done = await asyncio.to_thread(ssh.run, home, address, REARM, REARM_S)
     except subprocess.TimeoutExpired as error:
-        raise MachineError(f"{name}: NUT did not restart within {REARM_S:.0f} s") from error
+        raise RackMachineError(f"{name}: NUT did not restart within {REARM_S:.0f} s") from error
     if done.returncode != 0:
-        raise MachineError(f"{name}: NUT did not restart: {done.stderr.strip()}")
+        raise RackMachineError(f"{name}: NUT did not restart: {done.stderr.strip()}")

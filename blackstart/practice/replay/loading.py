@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.errors import IncidentError, UsageError
-from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.document import UnreadableYamlError, read_yaml
 from blackstart.loader.file import (
     format_problems,
     read_text_file,
@@ -46,10 +46,10 @@ def load(directory: Path, known: ValidIncidentNames) -> Incident:
     try:
         document = read_yaml(read_text_file(path, FORMAT))
         if not isinstance(document.data, dict):
-            raise NotReadable(
+            raise UnreadableYamlError(
                 1, f"the file is not a YAML mapping; begin with `title: ...`, {FORMAT}"
             )
-    except NotReadable as error:
+    except UnreadableYamlError as error:
         raise IncidentError(format_problems(str(path), [error.problem])) from None
     incident, found = validate_document(document, Incident)
     if incident is not None and incident.rack == known.inventory.rack:

@@ -12,7 +12,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 
 from blackstart.drills.faults.steps import step_classes_by_kind
 from blackstart.errors import DocumentError
-from blackstart.loader.document import NotReadable, read_yaml
+from blackstart.loader.document import UnreadableYamlError, read_yaml
 from blackstart.loader.file import (
     format_problems,
     read_text_file,
@@ -24,7 +24,7 @@ from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.site.document import InventoryProblem, did_you_mean
 from blackstart.model.site.document import Path as Place
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.site.sections import NoAddress
+from blackstart.model.site.sections import InvalidIpAddressError
 from blackstart.model.values.durations import parse_duration
 
 
@@ -44,7 +44,7 @@ def _validate_address(given: str) -> str:
     try:
         return str(ip_address(given))
     except ValueError:
-        raise NoAddress(given) from None
+        raise InvalidIpAddressError(given) from None
 
 
 Address = Annotated[str, AfterValidator(_validate_address), WithJsonSchema({"format": "ip"})]
@@ -204,7 +204,7 @@ def load_world_file(path: Path, inventory: Inventory) -> SimulatedFailures:
     """
     try:
         document = read_yaml(read_text_file(path, f"name a file such as {EXAMPLE}"))
-    except NotReadable as error:
+    except UnreadableYamlError as error:
         raise DocumentError(format_problems(str(path), [error.problem])) from None
     document.data = {} if document.data is None else document.data
     lies, found = validate_document(document, SimulatedFailures)

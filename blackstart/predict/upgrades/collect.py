@@ -14,9 +14,9 @@ from functools import partial
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
     HIDDEN,
-    NotUnderstood,
     ScriptSectionOutput,
     ShellScriptFile,
+    UnexpectedOutputError,
     max_duration_s,
     shell_section,
 )
@@ -31,7 +31,11 @@ from blackstart.observe.collect.host.modules import IN_USE
 from blackstart.observe.collect.host.subject import FactParser, Lines, derive_fact
 from blackstart.observe.collect.host.timeouts import explain_timeout, run_with_retry
 from blackstart.pace import paced
-from blackstart.predict.upgrades.package_plan import StaleLists, group_by_first_word, read_plan
+from blackstart.predict.upgrades.package_plan import (
+    StalePackageListsError,
+    group_by_first_word,
+    read_plan,
+)
 from blackstart.predict.upgrades.pending import (
     ForeignRoutingRules,
     PathFreeSpace,
@@ -131,7 +135,7 @@ def _parse_plan_fact(host: str, reader: FactParser) -> Observed[UpgradePlan]:
     """
     try:
         plan = explain_timeout(reader.fact("due", read_plan), f"packages of {host}")
-    except StaleLists as error:
+    except StalePackageListsError as error:
         cause = FindingRootCause(f"packages of {host}", f"{host}: {error}", error.fix)
         return Observed(source=f"ssh {host}", error=str(error), because=cause)
     if plan.known or plan.because is not None:
@@ -186,7 +190,9 @@ def parse_release_checker(lines: Lines) -> tuple[str, tuple[str, ...]]:
         return "", ()
     rows = group_by_first_word(_COLOUR.sub("", line) for line in lines)
     if not rows["FAILURES:"]:
-        raise NotUnderstood("the release upgrade checker exited before printing its summary")
+        raise UnexpectedOutputError(
+            "the release upgrade checker exited before printing its summary"
+        )
     count = int(rows["FAILURES:"][0])
     failures = tuple(mask(it) for it in rows["FAIL:"] if it.strip())
     unnamed = (f"{count - len(failures)} more",) * (count > len(failures))

@@ -68,7 +68,7 @@ class HttpError(Rejected):
         super().__init__(f"{server_of(url)} returned HTTP {status}")
 
 
-class Corrupt(Rejected):
+class CorruptDownloadError(Rejected):
     """A download has the wrong size or digest."""
 
 
@@ -176,7 +176,7 @@ def _iter_body(response: requests.Response, most: int) -> Iterator[bytes]:
             return
         size += len(chunk)
         if size > most:
-            raise Corrupt(f"{name} sent more than the expected {most} bytes")
+            raise CorruptDownloadError(f"{name} sent more than the expected {most} bytes")
         if time.monotonic() > deadline:
             raise TimedOut(f"{name}: the download timed out after {bound_s:.0f} s")
         yield chunk
@@ -199,7 +199,7 @@ def save_verified_body(response: requests.Response, file: BinaryIO, size: int, d
             hashed.update(chunk)
             file.write(chunk)
         if file.tell() - start != size or hashed.hexdigest() != expected:
-            raise Corrupt(
+            raise CorruptDownloadError(
                 f"{server_of(response.url)} sent a file with the wrong {algorithm} digest"
             )
     except DriverError:
@@ -345,7 +345,7 @@ def _netrc_login(url: str) -> str | None:
 def _suggest_download_fix(errors: list[DriverError], system: str) -> str:
     statuses = {it.status for it in errors if isinstance(it, HttpError)}
     update = "run `apt-get update` there, and try again"
-    if any(isinstance(it, Corrupt) for it in errors):
+    if any(isinstance(it, CorruptDownloadError) for it in errors):
         return f"the file does not match {system}'s package lists: {update}"
     if statuses & {*NOT_FOUND}:
         return f"{system}'s package lists are out of date: {update}"

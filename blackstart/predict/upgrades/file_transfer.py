@@ -13,7 +13,7 @@ MOST_FILES = 100
 """The maximum number of files in one transfer, because their names go on the command line."""
 
 
-class FileBundle:
+class FileTransferArchive:
     """Files to transfer to a copy or a twin, concatenated in an unnamed temporary file."""
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood
+from blackstart.drivers.sections import UnexpectedOutputError
 from blackstart.model.values.versions import version_sort_key, without_epoch
 from blackstart.observe.hoststate.model import module_name
 from blackstart.predict.upgrades.pending import (
@@ -33,7 +33,7 @@ KIB = 1024
 Rows = Mapping[str, list[str]]
 
 
-class StaleLists(Exception):
+class StalePackageListsError(Exception):
     """The package lists are missing or too old to show the pending upgrades; ``fix`` says what to
     do.
     """
@@ -53,7 +53,10 @@ def group_by_first_word(lines: Iterable[str]) -> Rows:
 
 
 def read_plan(lines: Sequence[str]) -> UpgradePlan:
-    """Parse the upgrade plan. Raises ``StaleLists``, or ``ValueError`` for unexpected output."""
+    """Parse the upgrade plan.
+
+    Raises ``StalePackageListsError``, or ``ValueError`` for unexpected output.
+    """
     rows = group_by_first_word(lines)
     (manager,) = rows["manager"]
     if manager == "none":
@@ -79,14 +82,14 @@ def read_plan(lines: Sequence[str]) -> UpgradePlan:
 
 
 def _require_fresh_lists(rows: Rows, refresh: str, *, there: bool) -> int:
-    """Return when the package lists were updated; raise ``StaleLists`` if missing or too old."""
+    """Return when the package lists were updated. Raises ``StalePackageListsError``."""
     fix = f"{refresh}, and check that it reports no error"
     if not there or not rows["updated"]:
-        raise StaleLists("there are no package lists", fix)
+        raise StalePackageListsError("there are no package lists", fix)
     updated = max(map(int, rows["updated"]))
     days = (int(rows["now"][0]) - updated) // DAY_S
     if days > OLDEST_DAYS:
-        raise StaleLists(f"the package lists are {days} days old", fix)
+        raise StalePackageListsError(f"the package lists are {days} days old", fix)
     return updated
 
 
@@ -126,7 +129,7 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> UpgradePlan:
     updated = _require_fresh_lists(rows, "apt-get update", there=bool(rows["listed"]))
     unlisted = tuple(mask(it) for it in dict.fromkeys(rows["unlisted"]) if it not in rows["listed"])
     if unlisted and max(map(int, rows["configured"]), default=0) > updated:
-        raise StaleLists(
+        raise StalePackageListsError(
             "the sources have changed, and there is no package list for "
             f"{abbreviate_names(unlisted)}",
             "apt-get update; correct or remove each source that it cannot read",
@@ -139,10 +142,10 @@ def _parse_apt_plan(rows: Rows, lines: Sequence[str]) -> UpgradePlan:
         suites = {}
     output, failed = rows["plan"], rows["status"] != ["0"]
     if not failed and not any(map(_COUNTED.match, output)):
-        raise NotUnderstood(_format_error(output))
+        raise UnexpectedOutputError(_format_error(output))
     errors = [it for it in output if it.startswith("E: ") or "Depends: " in it or "Breaks: " in it]
     if failed and (not errors or any("Permission denied" in it for it in errors)):
-        raise NotUnderstood(_format_error(output))
+        raise UnexpectedOutputError(_format_error(output))
     shown = _parse_apt_cache_show(rows["show"])
     changes = tuple(
         _with_deb_kernel(
@@ -281,7 +284,7 @@ def _apt_changes(
                 renamed=bool(renamed),
             )
         elif line.startswith("Inst "):
-            raise NotUnderstood(mask(line)[:120])
+            raise UnexpectedOutputError(mask(line)[:120])
 
 
 def _related_packages(fields: Mapping[str, str], relation: str) -> list[str]:
@@ -340,7 +343,7 @@ def _parse_dnf_plan(rows: Rows) -> UpgradePlan:
     }
     if "Nothing to do" not in text and "Operation aborted" not in text:
         if "Problem" not in text:
-            raise NotUnderstood(_format_error(rows["plan"][-4:]))
+            raise UnexpectedOutputError(_format_error(rows["plan"][-4:]))
         return UpgradePlan(error=_format_error([text[text.index("Problem") :]]), **known)
     versions = {name: version for name, _, version in have}
     changes: list[PackageChange] = []
@@ -355,7 +358,7 @@ def _parse_dnf_plan(rows: Rows) -> UpgradePlan:
             changes += _dnf_changes(row, version.removeprefix("0:"), below, versions, own)
             added += _parse_size(size, unit) * (action == "install")
     if ("Operation aborted" in text and not changes) or (_SKIPPED.search(text) and not held):
-        raise NotUnderstood(_format_error(rows["plan"]))
+        raise UnexpectedOutputError(_format_error(rows["plan"]))
     # dnf 4 reports only archive sizes, which are a lower bound for new packages.
     download, growth = _DOWNLOAD.search(text), _GROWTH.search(text)
     return UpgradePlan(

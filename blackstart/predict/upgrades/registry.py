@@ -27,7 +27,7 @@ from blackstart.errors import DriverError, NotOffered, Rejected, Unproven
 from blackstart.predict.upgrades.downloads import (
     LOGIN_WANTED,
     NOT_FOUND,
-    Corrupt,
+    CorruptDownloadError,
     HttpError,
     basic_login,
     read_small_body,
@@ -236,7 +236,9 @@ class OciRegistryClient:
             raise Rejected(f"{server_of(self.url)} sent an invalid manifest") from None
         algorithm = "sha512" if expected.startswith("sha512:") else "sha256"
         if expected and _digest_of(body, algorithm) != expected:
-            raise Corrupt(f"{server_of(self.url)} sent a manifest with the wrong digest")
+            raise CorruptDownloadError(
+                f"{server_of(self.url)} sent a manifest with the wrong digest"
+            )
         parsed.media_type = parsed.media_type or headers.get("Content-Type", "").partition(";")[0]
         return body, parsed
 
@@ -325,7 +327,7 @@ def remedy_for(error: DriverError) -> str:
             "the registry's pull limit is reached: try again later, or run `docker login` "
             "on this computer"
         )
-    if isinstance(error, Corrupt):
+    if isinstance(error, CorruptDownloadError):
         return "the registry or a proxy sent corrupt data: try again later"
     return remedy_for_connection(error)
 

@@ -25,7 +25,11 @@ from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program, overview
 from blackstart.reports.drill.allure_history import save_report, stage_history
 from blackstart.reports.drill.allure_input import stage_recovery_times, stage_results
-from blackstart.reports.drill.allure_program import ALLURE_VERSION, RENDER_TIMEOUT_S, NoReport
+from blackstart.reports.drill.allure_program import (
+    ALLURE_VERSION,
+    RENDER_TIMEOUT_S,
+    ReportGenerationError,
+)
 from blackstart.reports.drill.allure_results import (
     CATEGORIES,
     drill_of,
@@ -73,7 +77,7 @@ PROGRAM = "data:text/javascript;base64,"
 def patch_allure_page(page: Path, *, single_file: bool) -> None:
     """Patch Allure's page in place: remove its tracker and block requests to other hosts.
 
-    Raises ``NoReport`` if the page does not have the expected structure.
+    Raises ``ReportGenerationError`` if the page does not have the expected structure.
     """
     text = page.read_text("utf-8")
     text = SCRIPT.sub(lambda found: "" if _is_tracker_script(found[0]) else found[0], text)
@@ -98,8 +102,10 @@ def _is_tracker_script(script: str) -> bool:
     return len(script) < 10_000 and TRACKERS.search(script) is not None
 
 
-def _unusable_page_error(why: str) -> NoReport:
-    return NoReport(f"the page that Allure {ALLURE_VERSION} generated cannot be used: {why}")
+def _unusable_page_error(why: str) -> ReportGenerationError:
+    return ReportGenerationError(
+        f"the page that Allure {ALLURE_VERSION} generated cannot be used: {why}"
+    )
 
 
 class _HtmlResourceCollector(HTMLParser):
@@ -166,13 +172,16 @@ def render(  # noqa: PLR0913 - a keyword each
     does a line passed to ``say``. ``after_drill`` omits that line, and does not retry an
     installation that failed recently.
 
-    Raises ``NoReport`` if there is nothing to show, and ``UsageError`` if ``out`` has other files.
+    Raises ``ReportGenerationError`` if there is nothing to show, and ``UsageError`` if ``out`` has
+    other files.
     """
     home = results.resolve().parent
     drills, out = drills or home / "drills", (out or home / "html").resolve()
     found = load_report_contents(results, drills, read_status=read_status)
     if not found.all_drills and not found.results:
-        raise NoReport(f"nothing to show: no results in {results}, no drills in {drills}")
+        raise ReportGenerationError(
+            f"nothing to show: no results in {results}, no drills in {drills}"
+        )
     if not _may_replace_folder(out):
         raise UsageError(
             f"{out} contains files that are not a report; choose a new folder with --out"
@@ -185,7 +194,7 @@ def render(  # noqa: PLR0913 - a keyword each
             made = Path(aside) / "html"
             allure = _generate_allure(launcher, found, results, made, single_file=single_file)
             _replace_allure_files(made, out)
-    except NoReport as error:
+    except ReportGenerationError as error:
         if not after_drill:
             say(f"the Allure report was not generated: {error}")
         allure = AllureLinks(missing=str(error))
@@ -200,7 +209,7 @@ def render_without_allure(drills: Path, since: float, out: Path, later: str) -> 
     """
     found = load_report_contents(out / "none", drills, since)
     if not found.all_drills:
-        raise NoReport(f"nothing to show: no drills in {drills}")
+        raise ReportGenerationError(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):
         raise UsageError(f"{out} contains files that are not a report; move that folder elsewhere")
     _write_own_pages(out, found, AllureLinks(missing=later))
@@ -227,7 +236,7 @@ def _generate_allure(
     staged, history, config = aside / "results", aside / HISTORY, aside / "allurerc.json"
     latest = stage_results(found, results, staged)
     if not results_in(staged):
-        raise NoReport("no drill has a result that can be read")
+        raise ReportGenerationError("no drill has a result that can be read")
     summaries = [drill.details.summary for drill in found.drills if drill.details is not None]
     for directory in (staged, results) if found.results else (staged,):
         write_metadata(directory, summaries, versions())
@@ -237,7 +246,7 @@ def _generate_allure(
     options = ["--config", str(config), "--output", str(out), "--cwd", str(aside)]
     allure_program.run([*launcher, "generate", *options, str(staged)], RENDER_TIMEOUT_S, cwd=aside)
     if not (out / INDEX).exists():
-        raise NoReport(f"Allure {ALLURE_VERSION} succeeded but wrote no {INDEX}")
+        raise ReportGenerationError(f"Allure {ALLURE_VERSION} succeeded but wrote no {INDEX}")
     patch_allure_page(out / INDEX, single_file=single_file)
     (out / INDEX).rename(out / PAGE)
     save_report(history, reports)

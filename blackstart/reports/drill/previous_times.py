@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.drill_cache import DrillCache
+from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.errors import JournalError
 from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -86,7 +86,7 @@ def _read_measurements(directory: Path) -> _DrillMeasurements:
     )
 
 
-_MEASUREMENTS = DrillCache("measurements", _DrillMeasurements, _read_measurements)
+_MEASUREMENTS = PerDrillResultCache("measurements", _DrillMeasurements, _read_measurements)
 
 
 def _newest_first(site: str, drills: Path) -> dict[Path, _DrillMeasurements]:

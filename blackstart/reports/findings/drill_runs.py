@@ -34,9 +34,9 @@ from blackstart.reports.drill.twin_drills import read_twin_drills
 from blackstart.reports.findings.declarations import is_explained_by
 from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
+    CheckResultInRun,
     FailureDetails,
     RecordedRun,
-    RunResult,
     id_of,
 )
 
@@ -140,26 +140,26 @@ def _source(summary: DrillSummary) -> str:
 
 def _combine(
     summary: DrillSummary, judgements: Sequence[Judgement], details: FailureDetails
-) -> RunResult:
+) -> CheckResultInRun:
     """Combine the judgements of one invariant on one target."""
     verdicts = {judgement.verdict for judgement in judgements}
     monitors = summary.monitors if judgements[0].name == MONITORS_AGREE else None
     untested = monitors.untested if monitors else ()
     if Verdict.FAIL not in verdicts:
         verdict = worst(verdicts) if fault_took_effect(summary) else Verdict.UNPROVEN
-        return RunResult(verdict, unread=untested)
+        return CheckResultInRun(verdict, unread=untested)
     by_path: dict[str, list[Judgement]] = {}
     for judgement in judgements:
         if judgement.verdict is Verdict.FAIL:
             by_path.setdefault(_path(judgement), []).append(judgement)
     causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
     is_complete = fault_took_effect(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
-    return RunResult(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
+    return CheckResultInRun(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
 
 
 def _cause(
     summary: DrillSummary, path: str, failures: Sequence[Judgement], details: FailureDetails
-) -> RunResult:
+) -> CheckResultInRun:
     problem = "; ".join(dict.fromkeys(failure.reason for failure in failures))
     fix = split_fix(problem)[1] if path else ""  # a journal has it only in the reason
     # The undo has restarted what did not restart by itself.
@@ -168,7 +168,7 @@ def _cause(
     )
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
     details = details.model_copy(update=update)
-    return RunResult(Verdict.FAIL, problem, details=details, fix=fix)
+    return CheckResultInRun(Verdict.FAIL, problem, details=details, fix=fix)
 
 
 def _target(summary: DrillSummary, judgement: Judgement) -> str:
@@ -194,7 +194,7 @@ def _consequences(summary: DrillSummary, path: str) -> Iterator[str]:
 
 
 def _fold_symptoms(
-    results: dict[tuple[str, str], RunResult], source: str, inventory: Inventory
+    results: dict[tuple[str, str], CheckResultInRun], source: str, inventory: Inventory
 ) -> None:
     """Remove the failures that a loss explains, and let their IDs refer to that loss."""
     losses = [(result.causes, path) for result in results.values() for path in result.causes]

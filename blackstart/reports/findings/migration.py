@@ -11,8 +11,8 @@ from blackstart.reports.findings.drill_runs import details_of_drill, read_summar
 from blackstart.reports.findings.strengths import STRONGER
 from blackstart.reports.findings.tracked_finding import (
     VERIFY,
+    CheckResultInRun,
     FailureDetails,
-    RunResult,
     TrackedFinding,
 )
 
@@ -48,9 +48,9 @@ def split_by_cause(finding: TrackedFinding, drills: Path) -> Iterator[TrackedFin
         yield finding.model_copy(update=update)
 
 
-def _causes(finding: TrackedFinding, drills: Path) -> dict[str, RunResult]:
+def _causes(finding: TrackedFinding, drills: Path) -> dict[str, CheckResultInRun]:
     if finding.source == VERIFY:
-        return RunResult(Verdict.FAIL, details=finding.details).by_cause()
+        return CheckResultInRun(Verdict.FAIL, details=finding.details).by_cause()
     directory = drill_directory(drills, finding.details.drill)
     summary = read_summary(directory)
     if summary is None or STRONGER in finding.problem:  # the latest drill lacks some of its losses

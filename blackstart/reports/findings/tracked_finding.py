@@ -275,7 +275,7 @@ class TrackedFinding(Record):
 
 
 @dataclass(frozen=True, slots=True)
-class RunResult:
+class CheckResultInRun:
     """The result that one run gave a check or invariant; ``unproven`` changes no finding.
 
     Attributes:
@@ -289,10 +289,10 @@ class RunResult:
     details: FailureDetails = field(default_factory=FailureDetails)
     fix: str = ""
     aliases: tuple[str, ...] = ()
-    causes: dict[str, RunResult] = field(default_factory=dict)
+    causes: dict[str, CheckResultInRun] = field(default_factory=dict)
     unread: tuple[str, ...] = ()
 
-    def by_cause(self) -> dict[str, RunResult]:
+    def by_cause(self) -> dict[str, CheckResultInRun]:
         """Return the independent failures by path; one that is not a loss has an empty path."""
         if self.causes or self.verdict is not Verdict.FAIL:
             return self.causes
@@ -328,7 +328,7 @@ class RecordedRun:
     source: str
     name: str
     at: datetime
-    said: Mapping[tuple[str, str], RunResult]
+    said: Mapping[tuple[str, str], CheckResultInRun]
     whole: bool
     strength: FaultStrength = field(default_factory=FaultStrength)
     plan: str = ""
@@ -441,15 +441,17 @@ def run_of_verify(findings: Iterable[Finding], at: datetime, *, whole: bool = Tr
     return RecordedRun(VERIFY, VERIFY, at, said, whole=whole)
 
 
-def _combine_results(results: Sequence[Finding]) -> RunResult:
+def _combine_results(results: Sequence[Finding]) -> CheckResultInRun:
     failed = [it for it in results if it.verdict is Verdict.FAIL]
     if failed:
         first = min(failed, key=lambda it: it.severity is not Severity.CRITICAL)
         problem = "; ".join(dict.fromkeys(it.problem for it in failed))
         unread = tuple(own.path for own in results if own.path and own.verdict is Verdict.UNPROVEN)
         details = FailureDetails(results=tuple(failed))
-        return RunResult(Verdict.FAIL, problem, first.severity, details, first.fix, unread=unread)
-    return RunResult(
+        return CheckResultInRun(
+            Verdict.FAIL, problem, first.severity, details, first.fix, unread=unread
+        )
+    return CheckResultInRun(
         worst(
             Verdict.UNPROVEN if it.not_applicable and it.evidence else it.verdict for it in results
         )

@@ -12,7 +12,7 @@ from statistics import median
 from pydantic import Field, ValidationError
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.drill_cache import DrillCache
+from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
@@ -396,7 +396,8 @@ def read_stored_drill(directory: Path) -> StoredDrill:
 
 
 STORED_DRILLS = {
-    kind: DrillCache(f"history-{kind}", StoredDrill, read_stored_drill) for kind in SiteKind
+    kind: PerDrillResultCache(f"history-{kind}", StoredDrill, read_stored_drill)
+    for kind in SiteKind
 }
 
 

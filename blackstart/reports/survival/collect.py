@@ -10,7 +10,7 @@ from datetime import date
 from pathlib import Path
 
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.drill_cache import READ_ERRORS, DrillCache
+from blackstart.drills.safety.drill_cache import READ_ERRORS, PerDrillResultCache
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults, kind_of
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of
@@ -156,7 +156,7 @@ def _read_selection(directory: Path) -> _DrillFilter:
     )
 
 
-_SELECTIONS = DrillCache("survival", _DrillFilter, _read_selection)
+_SELECTIONS = PerDrillResultCache("survival", _DrillFilter, _read_selection)
 
 
 def _read_outcomes(directory: Path) -> DrillOutcomes | None:

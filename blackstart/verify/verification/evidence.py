@@ -37,7 +37,7 @@ from blackstart.reports.findings.tracked_finding import (
     OWNER,
     TOLD_WHEN_WRONG,
     VERIFY,
-    RunResult,
+    CheckResultInRun,
     TrackedFinding,
     apply_runs,
     run_of_verify,
@@ -181,8 +181,8 @@ class _EvidenceEvaluator:
     recorded_boots: set[tuple[str, str]]
 
     def qualify(
-        self, key: tuple[str, str], result: RunResult, earlier: TrackedFinding | None
-    ) -> RunResult:
+        self, key: tuple[str, str], result: CheckResultInRun, earlier: TrackedFinding | None
+    ) -> CheckResultInRun:
         """Return a check's result, corrected for what has vanished since it last failed."""
         if key[0] == RACES:
             return self._qualify_races(key[1], result, earlier)
@@ -208,15 +208,17 @@ class _EvidenceEvaluator:
             result = run_of_verify([*failed, vanished], self.evidence.at).said[key]
             update["vanished"] = not failed
         elif earlier and not failed and gone:
-            return RunResult(Verdict.UNPROVEN)
+            return CheckResultInRun(Verdict.UNPROVEN)
         elif earlier and not failed and self._may_explain_loss(earlier):
-            result = RunResult(Verdict.FAIL, earlier.problem, earlier.severity, earlier.details)
+            result = CheckResultInRun(
+                Verdict.FAIL, earlier.problem, earlier.severity, earlier.details
+            )
             update = {"vanished": True}
         return replace(result, details=result.details.model_copy(update=update))
 
     def _qualify_races(
-        self, host: str, result: RunResult, earlier: TrackedFinding | None
-    ) -> RunResult:
+        self, host: str, result: CheckResultInRun, earlier: TrackedFinding | None
+    ) -> CheckResultInRun:
         test = self.evidence.races.get(host, RaceTestResult(host=host))
         result = result_for_record(test, result.details.results, earlier, self.evidence.at)
         known = self._known_parts((RACES, host), result.details.results, earlier)

@@ -71,7 +71,7 @@ NOT_EVALUATED: Problems = {
 
 
 @dataclass(frozen=True, slots=True)
-class CollectedFacts:
+class FactsReadByChecks:
     """What the checks have read."""
 
     inventory: Inventory
@@ -82,7 +82,7 @@ class CollectedFacts:
 
 def find_problems(
     act: PlannedOperation,
-    snapshots: CollectedFacts,
+    snapshots: FactsReadByChecks,
     read: Callable[..., SiteActivity],
     services: Iterable[Finding] = (),
 ) -> Problems:
@@ -112,7 +112,7 @@ def find_problems(
 
 
 def _read_what_answers(
-    snapshots: CollectedFacts, read: Callable[..., SiteActivity]
+    snapshots: FactsReadByChecks, read: Callable[..., SiteActivity]
 ) -> SiteActivity:
     """Read the activity, without waiting again for a host or API that has just failed."""
     inventory, facts = snapshots.inventory, snapshots.facts
@@ -131,7 +131,7 @@ def _read_what_answers(
 
 
 def _group_problems(
-    act: PlannedOperation, snapshots: CollectedFacts, services: Iterable[Finding]
+    act: PlannedOperation, snapshots: FactsReadByChecks, services: Iterable[Finding]
 ) -> list[PreconditionProblem]:
     """Return each group's first problem. An upgrade reboots the nodes one at a time."""
     inventory, facts = snapshots.inventory, snapshots.facts

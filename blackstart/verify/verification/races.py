@@ -12,7 +12,11 @@ from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.model import HostState
-from blackstart.reports.findings.tracked_finding import RunResult, TrackedFinding, run_of_verify
+from blackstart.reports.findings.tracked_finding import (
+    CheckResultInRun,
+    TrackedFinding,
+    run_of_verify,
+)
 
 CLAIM = "Each service recovers if something that it uses, and does not wait for, starts late."
 
@@ -77,7 +81,7 @@ def as_stored(finding: Finding) -> Finding:
 
 def result_for_record(
     test: RaceTestResult, failed: Sequence[Finding], earlier: TrackedFinding | None, at: datetime
-) -> RunResult:
+) -> CheckResultInRun:
     """Combine a test's failures with the host's open races that it has not shown to be fixed."""
     known = earlier.details.races if earlier else ()
     confirmed = {entry.race.item: entry.race for entry in test.confirmed}
@@ -87,10 +91,10 @@ def result_for_record(
         if race.item not in confirmed and not test.clears(race.consumer, race.provider)
     }
     if not failed and (confirmed or len(untested) == len(known)):
-        return RunResult(Verdict.UNPROVEN)
+        return CheckResultInRun(Verdict.UNPROVEN)
     kept = [old for old in earlier.results if untested.keys() & old.items] if earlier else []
     if not (failed or kept):
-        return RunResult(Verdict.PASS)
+        return CheckResultInRun(Verdict.PASS)
     result = run_of_verify([*failed, *kept], at).said[RACES, test.host]
     races = (*confirmed.values(), *untested.values())
     return replace(result, details=result.details.model_copy(update={"races": races}))

@@ -13,7 +13,7 @@ from blackstart.practice.rack.standins.k3s import cluster as module
 from blackstart.practice.rack.standins.k3s import members as views
 from blackstart.practice.rack.standins.k3s.cluster import (
     FakeK3sServerConfig,
-    NotStarted,
+    K3sStartupError,
     await_address,
 )
 from blackstart.practice.rack.standins.k3s.members import K3sMembershipTracker
@@ -181,7 +181,7 @@ def test_k3s_stand_in_polls_until_its_ip_address_is_assigned_and_raises_on_timeo
     monkeypatch.setattr(module, "has_local_address", lambda address: False)
     monkeypatch.setattr(module, "ADDRESS_WAIT_S", 0.05)
     began = time.monotonic()
-    with pytest.raises(NotStarted, match="no default routes found"):
+    with pytest.raises(K3sStartupError, match="no default routes found"):
         await_address(configuration)
     assert time.monotonic() - began < CONVERGES_S
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration
-from blackstart.practice.rack.standins.maas.client import Refusal
+from blackstart.practice.rack.standins.maas.client import MaasRequestRefusedError
 from blackstart.practice.rack.standins.maas.dhcpd import SNIPPET
 from blackstart.practice.rack.standins.maas.monitor import MaasServiceMonitor
 from blackstart.practice.rack.standins.maas.oauth import OAuthVerifier
@@ -56,7 +56,7 @@ def test_maas_stand_in_never_reuses_an_id(site: StandIn) -> None:
 
 def test_rejected_maas_request_leaves_the_state_unchanged(site: StandIn) -> None:
     before = site.on_disk()
-    with pytest.raises(Refusal, match="must be outside the dynamic range"):
+    with pytest.raises(MaasRequestRefusedError, match="must be outside the dynamic range"):
         site.client().call("POST", "reservedips/", {**FORM, "ip": "10.77.0.205"})
     assert (site.on_disk(), site.units.restarted) == (before, [])
 
@@ -106,7 +106,7 @@ def test_internal_maas_error_returns_500_and_the_next_request_succeeds(
     site: StandIn, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(site.units, "states", lambda *_: 1 / 0)
-    with pytest.raises(Refusal, match=r"^500 division by zero"):
+    with pytest.raises(MaasRequestRefusedError, match=r"^500 division by zero"):
         site.client().call("GET", "rackcontrollers/")
     assert "ZeroDivisionError" in capsys.readouterr().err
     assert site.client().call("GET", "subnets/")

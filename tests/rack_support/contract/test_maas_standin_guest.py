@@ -14,7 +14,7 @@ from blackstart.drivers.dhcpd.leases import read_leases
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.practice.rack.seed.files import TREES
 from blackstart.practice.rack.standins.maas import omapi, units
-from blackstart.practice.rack.standins.maas.client import Refusal
+from blackstart.practice.rack.standins.maas.client import MaasRequestRefusedError
 from blackstart.practice.rack.standins.maas.commands import maas as maas_command
 from blackstart.practice.rack.standins.maas.commands import reservation
 from blackstart.practice.rack.standins.maas.shipping import (
@@ -275,7 +275,7 @@ def test_failed_omapi_host_entry_raises_with_the_reason(
 ) -> None:
     monkeypatch.setattr(omapi, "LISTENING_LIMIT_S", 0.6)
     shell = omshell(tmp_path, said)
-    with pytest.raises(Refusal) as caught:
+    with pytest.raises(MaasRequestRefusedError) as caught:
         omapi.add_host(MAC, ADDRESS, port=7911, secret="c2VjcmV0", omshell=shell)
     assert str(caught.value) == f"dhcpd made no host entry: {why}"
 

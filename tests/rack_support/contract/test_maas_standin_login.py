@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack.standins.maas import API_ROOT
-from blackstart.practice.rack.standins.maas.client import MaasClient, Refusal
+from blackstart.practice.rack.standins.maas.client import MaasClient, MaasRequestRefusedError
 from blackstart.practice.rack.standins.maas.endpoints import make_router
 from blackstart.practice.rack.standins.maas.routing import MaasRoute
 from tests.support.vendors.maas_rack import racks_state
@@ -76,7 +76,9 @@ def test_maas_returns_filtered_results_to_non_admin_users(site: StandIn, listed:
 
 
 def test_only_maas_admins_can_list_all_ip_addresses(site: StandIn) -> None:
-    with pytest.raises(Refusal, match=r"^403 Listing all IP addresses requires admin"):
+    with pytest.raises(
+        MaasRequestRefusedError, match=r"^403 Listing all IP addresses requires admin"
+    ):
         site.client(1).call("GET", "ipaddresses/?all=true")
     assert site.client(0).call("GET", "ipaddresses/?all=true") != []
 

@@ -11,7 +11,7 @@ import threading
 import pytest
 
 from blackstart.practice.rack.standins.pve.accounts import hashed_token
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode
@@ -45,7 +45,7 @@ def test_proxmox_stand_in_rejects_operations_on_a_locked_guest(
     assert text in recording
 
     assert api.task(f"{GUEST}/status/start") == text
-    with pytest.raises(Died, match=r"^VM is locked \(backup\)$"):
+    with pytest.raises(PveCommandError, match=r"^VM is locked \(backup\)$"):
         guest.change(100, description="x")
     current = api.data("GET", f"{GUEST}/status/current")
     assert (current["lock"], current["status"], current["qmpstatus"]) == (

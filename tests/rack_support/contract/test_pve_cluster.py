@@ -14,7 +14,7 @@ import pytest
 from cryptography import x509
 
 from blackstart.practice.rack.standins.pve import broadcast
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from blackstart.practice.rack.standins.pve.server import PveRequestForwarder, make_app, unreachable
 from tests.support.servers.app_server import Served, served
 from tests.support.vendors.pve_captures import read_capture
@@ -202,7 +202,9 @@ def test_starting_a_guest_and_writing_its_configuration_both_fail_without_quorum
     guest = "/nodes/pve1/qemu/102"
     start = pair.api.call("POST", f"{guest}/status/start")
     assert (start.status_code, start.reason) == (500, "cluster not ready - no quorum?")
-    with pytest.raises(Died, match=r"^unable to open file '.*/102.conf.tmp.* - Permission denied$"):
+    with pytest.raises(
+        PveCommandError, match=r"^unable to open file '.*/102.conf.tmp.* - Permission denied$"
+    ):
         pair.first.change(102, description="lost")
     assert "description" not in pair.api.data("GET", f"{guest}/config")
     if CAPTURES.exists():

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.practice.rack.standins.pve.commands import guestcommand, pct, pvecm, pvesm, qm
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from blackstart.practice.rack.standins.pve.layout import PveNodePaths
 from blackstart.practice.rack.standins.pve.mounts import FilesystemUsage
 from blackstart.practice.rack.standins.pve.storage import PveStorageManager
@@ -179,7 +179,7 @@ def test_pvecm_status_fails_on_a_node_without_a_cluster(
 
 def test_storage_restricted_to_another_node_is_unavailable(site: SiteNode) -> None:
     site.put("storage.cfg", "dir: far\n\tpath /far\n\tcontent images\n\tnodes pve2\n")
-    with pytest.raises(Died, match="storage 'far' is not available on node 'pve1'"):
+    with pytest.raises(PveCommandError, match="storage 'far' is not available on node 'pve1'"):
         site.node.storage.require_usable("far")
     elsewhere = PveStorageManager(replace(site.node.layout, node="pve2"))
     assert elsewhere.declaration("far").name == "far"

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack.standins.pve import runtime
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from blackstart.practice.rack.standins.pve.runtime import GuestStatus, SubprocessGuestRuntime
 
 PROGRAM = """\
@@ -51,9 +51,9 @@ def test_guest_start_raises_an_error_when_the_guest_process_exits_immediately(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runtime, "START_TIMEOUT_S", 1)
-    with pytest.raises(Died, match="start failed: QEMU exited with code 1"):
+    with pytest.raises(PveCommandError, match="start failed: QEMU exited with code 1"):
         _program(tmp_path).start(100)
-    with pytest.raises(Died, match="start failed: no disk"):
+    with pytest.raises(PveCommandError, match="start failed: no disk"):
         _program(tmp_path, start="echo no disk >&2; exit 1").start(100)
 
 
@@ -64,7 +64,7 @@ def test_guest_control_program_wrapper_returns_command_results_and_raises_on_a_f
     assert program.agent_answers(100)
     assert not program.shutdown(100, 5)
     assert program.interfaces(100) == [{"ifname": "lo"}]
-    with pytest.raises(Died, match=r"^cannot stop 100$"):
+    with pytest.raises(PveCommandError, match=r"^cannot stop 100$"):
         program.stop(100)
 
 
@@ -72,7 +72,7 @@ def test_guest_control_program_wrapper_returns_command_results_and_raises_on_a_f
 def test_unparsable_guest_status_raises_instead_of_meaning_stopped(
     tmp_path: Path, status: str
 ) -> None:
-    with pytest.raises(Died, match="unexpected answer of the guest program"):
+    with pytest.raises(PveCommandError, match="unexpected answer of the guest program"):
         _program(tmp_path, status=status).vitals()
 
 
@@ -82,7 +82,7 @@ def test_hung_or_missing_guest_runtime_program_raises_an_error(
     monkeypatch.setattr(runtime, "OBSERVE_TIMEOUT_S", 0.2)
     program = _program(tmp_path)
     (tmp_path / "guest").write_text("#!/bin/sh\nexec sleep 5\n")
-    with pytest.raises(Died, match="got timeout"):
+    with pytest.raises(PveCommandError, match="got timeout"):
         program.vitals()
-    with pytest.raises(Died, match="No such file or directory"):
+    with pytest.raises(PveCommandError, match="No such file or directory"):
         SubprocessGuestRuntime(tmp_path / "none").vitals()

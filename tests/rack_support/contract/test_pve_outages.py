@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_schema import ABSENT, CAPTURES
 from tests.support.vendors.pve_site import SiteNode
@@ -89,7 +89,7 @@ def test_start_task_fails_when_the_storage_does_not_exist(
     guest.guest(116, UEFI.format(efi=EFI).replace("scsi0: local:", "scsi0: local-lvm:"))
     assert api.task(f"{GUEST}/status/start") == text
     assert api.data("GET", f"{GUEST}/config")["scsi0"].startswith("local-lvm:")
-    with pytest.raises(Died, match=f"^{text}$"):
+    with pytest.raises(PveCommandError, match=f"^{text}$"):
         guest.change(116, ide3="local-lvm:cloudinit,media=cdrom")
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack.standins.pve.commands import guestcommand, pct, qm
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from tests.support.vendors.pve_backups import CT, VM, archived
 from tests.support.vendors.pve_site import SiteNode
 
@@ -142,7 +142,7 @@ def test_qm_destroy_removes_unreferenced_disks_of_the_vm_and_refuses_a_protected
     assert (site.store / "images/100/vm-100-disk-0.raw").exists()
     assert "protection mode enabled" in run("qm destroy 9001")[2]
     assert run("qm set 9001 --protection 0")[2] == "VM is locked (backup)\n"
-    with pytest.raises(Died, match="does not exist"):
+    with pytest.raises(PveCommandError, match="does not exist"):
         site.node.guests.config(site.node.guests.guest_on_this_node(9000, "qemu"))
 
 

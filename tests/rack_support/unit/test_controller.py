@@ -8,7 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from blackstart.practice.rack.controller import RackSupervisor, command_app
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from tests.support.rack.small_topology import SMALL
 
 
@@ -28,7 +28,7 @@ class RecordedMachine:
     def _did(self, what: str) -> None:
         self.log.append(f"{self.name} {what}")
         if self.fails_to == what:
-            raise MachineError(f"{self.name} cannot {what}")
+            raise RackMachineError(f"{self.name} cannot {what}")
 
     async def on(self, *, load: bool = False) -> None:
         self._did("load" if load else "on")
@@ -78,7 +78,7 @@ async def test_rack_machines_resume_when_one_cannot_be_saved(
     controller: RackSupervisor, log: list[str]
 ) -> None:
     controller.machines["a"].fails_to = "save"
-    with pytest.raises(MachineError, match="a cannot save"):
+    with pytest.raises(RackMachineError, match="a cannot save"):
         await controller.save()
     assert log[-2:] == ["a resume", "b resume"]
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import enter, record
-from blackstart.practice.rack.errors import HostError
+from blackstart.practice.rack.errors import RackPrerequisiteError
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 
 
@@ -40,6 +40,6 @@ def test_entering_the_rack_network_fails_instead_of_reexecuting_forever(
     monkeypatch.setattr(enter, "execute", started.extend)
     monkeypatch.setenv(enter.ENTERED, "another rack's")
     enter.ensure_inside(["pytest"])
-    with pytest.raises(HostError, match="could not enter the rack's network"):
+    with pytest.raises(RackPrerequisiteError, match="could not enter the rack's network"):
         enter.ensure_inside(["pytest"])
     assert started == ["pytest"]

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import failed_units, readiness
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from tests.rack_support.unit.programs import program
 from tests.support.rack.fake_rack import (
     home,  # noqa: F401 - fixtures
@@ -80,7 +80,7 @@ def test_rack_becomes_ready_after_a_failed_unit_is_restarted(
 @pytest.mark.parametrize("start", ["false", "true"], ids=["does not start", "fails again"])
 def test_broken_unit_aborts_rack_startup_and_shows_its_journal(machine, home, tmp_path, start):  # noqa: F811
     machine(start)
-    with pytest.raises(MachineError) as ended:
+    with pytest.raises(RackMachineError) as ended:
         readiness.wait_until_ready(home, SMALL, 8.0, lambda _: None)
     assert ended.value.problem.startswith(f"one: {UNIT} failed, and a restart did not help\n")
     assert "mount.nfs: Connection timed out" in ended.value.problem
@@ -112,5 +112,5 @@ def test_rack_startup_does_not_wait_for_a_guest_whose_mount_failed(
     rack.opens = iter([["one", "two"]])
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(readiness, "FAILED_S", 0.05)
-        with pytest.raises(MachineError, match=cause):
+        with pytest.raises(RackMachineError, match=cause):
             readiness.wait_until_ready(home, SMALL, 8.0, lambda _: None)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.practice.rack import command, host
-from blackstart.practice.rack.errors import HostError
+from blackstart.practice.rack.errors import RackPrerequisiteError
 from blackstart.runtime.location import caller_environment
 from tests.rack_support.unit.programs import program
 
@@ -25,7 +25,7 @@ def test_host_without_apt_gets_the_list_of_packages_to_install(
     bare: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", str(bare))
-    with pytest.raises(HostError) as refused:
+    with pytest.raises(RackPrerequisiteError) as refused:
         host.ensure_packages(lambda _: None)
     assert refused.value.exit_code == 2
     assert "qemu-utils mmdebstrap zstd e2fsprogs" in str(refused.value)
@@ -42,7 +42,7 @@ def test_missing_packages_are_installed_without_prompts(bare: Path, tmp_path: Pa
 
 def test_failed_apt_run_reports_which_packages_to_install(bare: Path) -> None:
     program(bare, "apt-get", "echo broken; exit 100")
-    with pytest.raises(HostError, match="apt-get could not install: qemu-utils"):
+    with pytest.raises(RackPrerequisiteError, match="apt-get could not install: qemu-utils"):
         host.ensure_packages(lambda _: None)
 
 
@@ -63,7 +63,7 @@ def test_wait_for_the_apt_lock_times_out(bare: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(host, "LOCK_LIMIT_S", 0.1)
     monkeypatch.setattr(host, "LOCK_POLL_S", 0.05)
     program(bare, "apt-get", "echo 'E: Could not get lock'; exit 100")
-    with pytest.raises(HostError, match="apt-get could not install"):
+    with pytest.raises(RackPrerequisiteError, match="apt-get could not install"):
         host.ensure_packages(lambda _: None)
 
 
@@ -91,7 +91,7 @@ def test_environment_is_restored_after_sudo_only_from_a_file_that_the_caller_own
                 "SUDO_USER": "x",
             }
         )
-        with pytest.raises(HostError, match="does not belong"):
+        with pytest.raises(RackPrerequisiteError, match="does not belong"):
             host.adopt_caller_environment()
         os.environ.update({host.ENVIRONMENT_FILE: str(kept), "SUDO_UID": str(uid)})
         host.adopt_caller_environment()
@@ -133,7 +133,7 @@ def test_sudo_credentials_are_refreshed_without_prompting(
 def test_denied_sudo_is_reported(programs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program(programs, "sudo", "exit 1")
     monkeypatch.setattr("os.geteuid", lambda: 1000)
-    with pytest.raises(HostError, match="sudo refused"):
+    with pytest.raises(RackPrerequisiteError, match="sudo refused"):
         host.ask_for_root()
 
 

@@ -13,7 +13,7 @@ from rich.console import Console
 from blackstart.practice.rack import disks, host, image, lifecycle, network, record, status
 from blackstart.practice.rack.cli import rack
 from blackstart.practice.rack.directories import CLONE
-from blackstart.practice.rack.errors import HostError, RackError
+from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES
@@ -79,7 +79,7 @@ def test_rack_of_another_checkout_is_not_stopped_by_default(
     controller: ProcessIdentity, up: Up, whose: dict[str, str], named: str
 ) -> None:
     running(controller, **whose)
-    with pytest.raises(HostError, match=named) as refused:
+    with pytest.raises(RackPrerequisiteError, match=named) as refused:
         up()
     assert refused.value.exit_code == 2
     assert "--replace" in str(refused.value)
@@ -148,16 +148,16 @@ def test_reset_is_refused_when_the_rack_was_started_from_another_git_checkout(
     controller: ProcessIdentity,
 ) -> None:
     running(controller)
-    with pytest.raises(HostError, match="/other"):
+    with pytest.raises(RackPrerequisiteError, match="/other"):
         lifecycle.reset(SMALL, PhaseProgressDisplay(Console(quiet=True)))
 
 
 def test_reset_without_a_rack_or_saved_state_says_so(controller: ProcessIdentity) -> None:
     phases = PhaseProgressDisplay(Console(quiet=True))
-    with pytest.raises(HostError, match="no rack is up"):
+    with pytest.raises(RackPrerequisiteError, match="no rack is up"):
         lifecycle.reset(SMALL, phases)
     running(controller, clone=str(CLONE))
-    with pytest.raises(HostError, match="no saved state"):
+    with pytest.raises(RackPrerequisiteError, match="no saved state"):
         lifecycle.reset(SMALL, phases)
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from blackstart.practice.rack import power
 from blackstart.practice.rack.directories import RackDirectory
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.image import RackImage
 from blackstart.practice.rack.power import RackMachinePowerControl
 from blackstart.practice.rack.qemu_command import QemuBootFiles
@@ -170,7 +170,7 @@ async def test_reset_power_button_and_save_raise_when_the_machine_is_off(
     machine: RackMachinePowerControl,
 ) -> None:
     for act in (machine.reset, machine.press_power_button, machine.save):
-        with pytest.raises(MachineError, match="one is off"):
+        with pytest.raises(RackMachineError, match="one is off"):
             await act()
 
 

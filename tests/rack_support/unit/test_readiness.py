@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.practice.rack import enter, readiness, record
 from blackstart.practice.rack.directories import RackDirectory
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from tests.rack_support.unit.programs import program
 from tests.support.rack.fake_rack import NAMES, Rack, home, rack
 from tests.support.rack.small_topology import SMALL
@@ -48,7 +48,7 @@ def test_stalled_rack_startup_aborts_with_the_diagnostics_of_the_machine(
 ) -> None:
     program(programs, "ssh", f"{WORDS} = 100 off 'No such device'")
     rack.opens = iter([["one", "two"]])
-    with pytest.raises(MachineError) as stuck:
+    with pytest.raises(RackMachineError) as stuck:
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
     assert stuck.value.problem == "inner did not answer\n  inner on one is off: No such device"
     assert stuck.value.remedy.endswith("rack ssh one -- journalctl -b -t guest-100 -t pve-guests")
@@ -62,7 +62,7 @@ def test_rack_startup_shows_why_a_guest_is_off_and_aborts_if_it_stays_off(
     rack.wants = 1.0  # the others are at work, and go on with it
     rack.opens = iter([["one", "two"]])
     said: list[str] = []
-    with pytest.raises(MachineError, match="inner on one is off: No such device"):
+    with pytest.raises(RackMachineError, match="inner on one is off: No such device"):
         readiness.wait_until_ready(home, SMALL, 1.0, said.append)
     assert "inner on one" not in said[0]
     assert said[-1].endswith("; inner on one is off: No such device")
@@ -87,7 +87,7 @@ def test_repeatedly_failing_service_does_not_count_as_startup_progress(
     program(programs, "ssh", "echo 'web: failed'; exit 1")
     monkeypatch.setattr(readiness, "NOTHING_NEW_S", 0.5)
     rack.wants = 1.0
-    with pytest.raises(MachineError, match="web: failed"):
+    with pytest.raises(RackMachineError, match="web: failed"):
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
@@ -99,7 +99,7 @@ def test_slow_computer_gets_a_longer_stall_timeout(
     for slowness in (1.0, 5.0):
         rack.opens = iter([])
         begun = time.monotonic()
-        with pytest.raises(MachineError):
+        with pytest.raises(RackMachineError):
             readiness.wait_until_ready(home, SMALL, slowness, lambda _: None)
         spans.append(time.monotonic() - begun)
     assert spans[0] >= 0.3
@@ -112,7 +112,7 @@ def test_rack_startup_aborts_on_a_kernel_panic(
     program(programs, "ssh", "exit 255")
     home.machine_files("two").serial_log.write_text("Kernel panic - not syncing")
     rack.wants, rack.opens = 1.0, iter([])
-    with pytest.raises(MachineError, match="two: its kernel panicked"):
+    with pytest.raises(RackMachineError, match="two: its kernel panicked"):
         readiness.wait_until_ready(home, SMALL, 1.0, lambda _: None)
 
 
@@ -138,5 +138,5 @@ def test_clocks_of_rack_machines_are_set_and_verified(
     readiness.set_clocks(home, SMALL, 1.0)
     program(programs, "ssh", "cat >/dev/null; echo 1000000000.5")
     monkeypatch.setattr(readiness, "CLOCK_LIMIT_S", 0.5)
-    with pytest.raises(MachineError, match="clock is still wrong"):
+    with pytest.raises(RackMachineError, match="clock is still wrong"):
         readiness.set_clocks(home, SMALL, 1.0)

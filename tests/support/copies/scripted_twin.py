@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.copies.twin import boot, console, trial
-from blackstart.copies.twin.emulator import OLDEST, QemuBuild
+from blackstart.copies.twin.emulator import OLDEST, QemuInstallation
 from blackstart.copies.twin.findings import findings
 from blackstart.copies.twin.resources import TwinResourceLimiter
 from blackstart.drivers.base import CommandResult
@@ -90,7 +90,7 @@ def run(monkeypatch, tmp_path):
             (trial, "describe", lambda *_: twin_host.host()),
             (trial, "boot_order", lambda _: [0]),
             (trial.stored, "save_order", lambda *_: None),
-            (trial.TwinTrial, "_open_disks", lambda *_: cache),
+            (trial.TwinBootTest, "_open_disks", lambda *_: cache),
             (HostStateReader, "read_baseline", lambda _: host() if callable(host) else host),
             (
                 HostStateReader,
@@ -101,14 +101,14 @@ def run(monkeypatch, tmp_path):
         ):
             monkeypatch.setattr(owner, name, value)
         inventory = Inventory.model_validate(twin_states.SITE | keys)
-        qemu = QemuBuild(("qemu",), OLDEST, kvm=kvm)
+        qemu = QemuInstallation(("qemu",), OLDEST, kvm=kvm)
         settings = trial.TwinRunSettings(
             inventory, lambda _: qemu, tmp_path, TwinResourceLimiter(8192), boot_guests=boot_guests
         )
         target = SshTarget(
             twin_host.ADDRESS, 22, "root", tmp_path / "key", tmp_path / "known_hosts"
         )
-        result = trial.TwinTrial("nas", target, twin, settings)
+        result = trial.TwinBootTest("nas", target, twin, settings)
         result.run()
         return result, list(findings(result, "verify"))
 

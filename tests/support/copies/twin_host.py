@@ -11,7 +11,12 @@ from types import SimpleNamespace
 
 from blackstart.copies.twin import hardware
 from blackstart.copies.twin.blocks import DiskBlockCache
-from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, HostNic, SshEndpoints
+from blackstart.copies.twin.host import (
+    HostDisk,
+    HostHardwareProfile,
+    HostNic,
+    SshConnectionAddresses,
+)
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
@@ -36,7 +41,7 @@ def host(size=1 << 20, **changes):
         "disks": (HostDisk("vda", size, "virtio_blk"),),
         "nics": (HostNic("eth0", MAC, "virtio_net"),),
         "segments": (segment(),),
-        "login": SshEndpoints(CLIENT, ADDRESS, 22),
+        "login": SshConnectionAddresses(CLIENT, ADDRESS, 22),
         "name_servers": ("127.0.0.53", "192.0.2.53"),
     }
     return HostHardwareProfile(**fields | changes)

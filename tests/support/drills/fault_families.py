@@ -8,7 +8,7 @@ from functools import cache
 
 from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.file_restore import restore_files
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch, RestorePoint
 from blackstart.drills.faults.base import Fault
 from blackstart.drills.faults.clock import step_clock
 from blackstart.drills.faults.cold_start import cold_start
@@ -89,10 +89,10 @@ mark = custom_fault(
 )
 
 
-def copies(*guests: str) -> tuple[Copy, ...]:
+def copies(*guests: str) -> tuple[PlannedGuestCopy, ...]:
     """Copies of these guests, from their backups."""
     return tuple(
-        Copy(
+        PlannedGuestCopy(
             point=RestorePoint(
                 guest=guest,
                 kind="qemu",

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 
@@ -13,6 +13,6 @@ def services_of(excluded=(), **pids):
         },
         containers={},
         container_of=lambda _: {},
-        disks=DiskIndex({}, []),
+        disks=FilesystemDeviceIndex({}, []),
         request={"addresses": [], "exclude_paths": excluded, "paths": {}},
     )

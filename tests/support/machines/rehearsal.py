@@ -12,7 +12,7 @@ from typing import Any
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
 from blackstart.copies.rehearsal.faults import RestoreRehearsalFault
 from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
-from blackstart.copies.rehearsal.model import Copy, RestoreBatch, RestorePoint
+from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch, RestorePoint
 from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
@@ -69,7 +69,7 @@ def turn(host: Machine, *guests: str) -> RestoreBatch:
             cards=seen.cards,
             left_out=seen.options_to_remove,
         )
-        copies.append(Copy(point=point, vmid=vmid, store="local"))
+        copies.append(PlannedGuestCopy(point=point, vmid=vmid, store="local"))
     return RestoreBatch(host="pve1", copies=tuple(copies))
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from typing import cast
 
-from blackstart.drivers.dhcp.client import DhcpEndpoints, DhcpMessageType
+from blackstart.drivers.dhcp.client import DhcpMessageType, DhcpSocketAddresses
 
 FIXED = struct.Struct("!BBBBIHH4s4s4s4s16s64s128s4s")
 COOKIE = b"\x63\x82\x53\x63"
@@ -98,22 +98,22 @@ class Server(asyncio.DatagramProtocol):
 
 
 @asynccontextmanager
-async def serving(script: Script) -> AsyncIterator[tuple[Server, DhcpEndpoints]]:
+async def serving(script: Script) -> AsyncIterator[tuple[Server, DhcpSocketAddresses]]:
     """A server, and the wire that leads to it."""
     server = Server(script)
     loop = asyncio.get_running_loop()
     transport, _ = await loop.create_datagram_endpoint(lambda: server, local_addr=("127.0.0.1", 0))
     port = transport.get_extra_info("sockname")[1]
     try:
-        yield server, DhcpEndpoints("lo", ("127.0.0.1", port), ("127.0.0.1", 0))
+        yield server, DhcpSocketAddresses("lo", ("127.0.0.1", port), ("127.0.0.1", 0))
     finally:
         transport.close()
 
 
 @contextmanager
-def serving_beside(script: Script) -> Iterator[tuple[Server, DhcpEndpoints]]:
+def serving_beside(script: Script) -> Iterator[tuple[Server, DhcpSocketAddresses]]:
     """A server in a thread of its own, for what has an event loop of its own, too."""
-    made: Future[tuple[Server, DhcpEndpoints]] = Future()
+    made: Future[tuple[Server, DhcpSocketAddresses]] = Future()
     over: Future[asyncio.Event] = Future()
 
     async def serve() -> None:

@@ -114,7 +114,7 @@ class Cluster:
         if parent in ("nodes", "endpoints", "configmaps", "persistentvolumeclaims"):
             return json.dumps(self.objects.get(parent, {}).get(resource, {}))
         if parent == "serviceaccounts":
-            raise api.Rejected("a kubelet can only create tokens")
+            raise api.KubernetesAuthError("a kubelet can only create tokens")
         if resource == "log":
             return "starting\nFATAL: no such table\n"
         items = [*self.objects.get(resource, {}).values()]

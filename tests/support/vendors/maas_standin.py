@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from blackstart.practice.rack.standins.maas.client import MaasClient, Refusal
+from blackstart.practice.rack.standins.maas.client import MaasClient, MaasRequestRefusedError
 from blackstart.practice.rack.standins.maas.dhcpd import DhcpdController, render_dhcpd_conf
 from blackstart.practice.rack.standins.maas.images import ImageImportRunner
 from blackstart.practice.rack.standins.maas.imagesync import ImageImportSettings
@@ -58,7 +58,7 @@ class FakeUnits:
 
     def add_host(self, mac: str, address: str, **_login: object) -> None:
         if self.refusal:
-            raise Refusal(self.refusal)
+            raise MaasRequestRefusedError(self.refusal)
         self.dynamic_hosts[mac] = address
 
     def restart(self, unit: str) -> str:

@@ -16,7 +16,7 @@ from blackstart.practice.rack import pki
 from blackstart.practice.rack.standins.pve.configchange import change_config
 from blackstart.practice.rack.standins.pve.configkeys import GuestKind
 from blackstart.practice.rack.standins.pve.daemon import publish_node_statistics
-from blackstart.practice.rack.standins.pve.errors import Died
+from blackstart.practice.rack.standins.pve.errors import PveCommandError
 from blackstart.practice.rack.standins.pve.guests import DIRECTORY
 from blackstart.practice.rack.standins.pve.hoststats import CpuUsageSampler
 from blackstart.practice.rack.standins.pve.layout import PveNodePaths
@@ -71,7 +71,7 @@ class MemoryRuntime:
         if self.slow:
             self.slow.wait(BOOT_TIMEOUT_S)
         if vmid in self.broken:
-            raise Died(self.broken[vmid])
+            raise PveCommandError(self.broken[vmid])
         self.order.append(f"start {vmid}")
         self.started_at[vmid] = time.monotonic()
 
@@ -118,7 +118,7 @@ class MemoryRuntime:
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
         tested = subprocess.run(["zstd", "-t", "-q", archive], timeout=BOOT_TIMEOUT_S, check=False)
         if tested.returncode != 0:
-            raise Died("command 'zstd' failed: exit code 1")
+            raise PveCommandError("command 'zstd' failed: exit code 1")
         self.filled[disk] = archive
 
 

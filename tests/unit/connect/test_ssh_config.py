@@ -21,7 +21,7 @@ from blackstart.cli.discover_hosts import hosts_to_read, parse_discovered_invent
 from blackstart.cli.logins import default_ssh_access, login_for
 from blackstart.connect import access
 from blackstart.drills.faults.base import manual_command
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.errors import BlackstartError, ProbeBroken, Unproven, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.discover.document import render_hosts_inventory
@@ -280,5 +280,5 @@ def test_dns_is_queried_over_tcp_through_the_jump_host(servers):
     with socket.create_server(("127.0.0.1", 0)) as listener, access.ssh_runner(inventory) as runner:
         threading.Thread(target=serve, args=(listener,), daemon=True).start()
         tunnels = access.tunnels_of(inventory, runner)
-        lookup = DnsResolver(port=listener.getsockname()[1], timeout_s=15, tunnels=tunnels)
+        lookup = DnsQueryClient(port=listener.getsockname()[1], timeout_s=15, tunnels=tunnels)
         assert lookup.ask("127.0.0.1", "a.test").value == ("192.0.2.9",)

@@ -13,8 +13,8 @@ from blackstart.drivers.dhcp.client import (
     MAC,
     DhcpClient,
     DhcpClientLease,
-    DhcpEndpoints,
     DhcpMessageType,
+    DhcpSocketAddresses,
 )
 from blackstart.errors import Rejected, TimedOut, UsageError
 from tests.support.servers.dhcp_server import Asked, Script, answer, serving
@@ -201,9 +201,9 @@ async def test_another_server_does_not_answer_for_it() -> None:
 @pytest.mark.parametrize("mac", ["bc:24:11:77:00:35", "01:62:6c:6b:73:74", "02:62", "x", ""])
 def test_a_mac_that_may_be_a_machines_is_refused(mac: str) -> None:
     with pytest.raises(UsageError, match="not a locally administered"):
-        DhcpClient(DhcpEndpoints("lo"), mac)
+        DhcpClient(DhcpSocketAddresses("lo"), mac)
 
 
 async def test_a_wire_that_is_not_there_is_this_machines_trouble() -> None:
     with pytest.raises(OSError, match="No such device"):
-        await DhcpClient(DhcpEndpoints("no-such-card")).discover_offers(WINDOW_S)
+        await DhcpClient(DhcpSocketAddresses("no-such-card")).discover_offers(WINDOW_S)

@@ -9,7 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from blackstart.drivers.dhcp.client import DhcpMessage, DhcpMessageType, Malformed, decode, encode
+from blackstart.drivers.dhcp.client import (
+    DhcpMessage,
+    DhcpMessageType,
+    MalformedDhcpMessageError,
+    decode,
+    encode,
+)
 from tests.support.servers.dhcp_server import FIXED, answer, read
 
 MAC = "02:62:6c:6b:73:74"
@@ -81,13 +87,13 @@ def test_options_that_overflow_into_other_fields_are_read() -> None:
     ],
 )
 def test_what_is_no_answer_says_why(data: bytes, said: str) -> None:
-    with pytest.raises(Malformed, match=said):
+    with pytest.raises(MalformedDhcpMessageError, match=said):
         decode(data)
 
 
 def test_no_truncation_gives_an_answer() -> None:
     for size in range(len(OFFER)):
-        with pytest.raises(Malformed):
+        with pytest.raises(MalformedDhcpMessageError):
             decode(OFFER[:size])
 
 
@@ -97,7 +103,7 @@ def test_a_changed_bit_changes_what_it_stood_for_and_nothing_else() -> None:
         damaged[position // 8] ^= 1 << position % 8
         try:
             found = decode(bytes(damaged))
-        except Malformed:
+        except MalformedDhcpMessageError:
             continue
         changed = [item.name for item in fields(DhcpMessage) if _differs(found, item.name)]
         assert len(changed) <= 1, position
@@ -112,5 +118,5 @@ def _differs(found: DhcpMessage, name: str) -> bool:
 def test_any_bytes_are_a_message_or_refused(data: bytes, after_header: bool) -> None:
     try:
         decode((OFFER[:240] if after_header else b"") + data)
-    except Malformed:
+    except MalformedDhcpMessageError:
         return

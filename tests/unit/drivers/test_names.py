@@ -14,7 +14,7 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 
 Respond = Callable[[dns.message.Message], dns.message.Message | None]
 
@@ -49,10 +49,10 @@ def _running(server: socketserver.TCPServer, respond: Respond) -> Iterator[int]:
 
 
 @contextmanager
-def udp(respond: Respond, timeout_s: float = 30.0) -> Iterator[DnsResolver]:
+def udp(respond: Respond, timeout_s: float = 30.0) -> Iterator[DnsQueryClient]:
     """A server that answers over UDP, and a lookup that asks it."""
     with _running(socketserver.UDPServer(("127.0.0.1", 0), _Udp), respond) as port:
-        yield DnsResolver(timeout_s=timeout_s, port=port)
+        yield DnsQueryClient(timeout_s=timeout_s, port=port)
 
 
 def answering(*lines: str, rcode: dns.rcode.Rcode = dns.rcode.NOERROR) -> Respond:
@@ -145,10 +145,10 @@ def test_an_answer_that_does_not_fit_is_asked_for_over_tcp() -> None:
     with _running(socketserver.TCPServer(("127.0.0.1", 0), _Tcp), answering(*records)) as port:
         server = socketserver.UDPServer(("127.0.0.1", port), _Udp)
         with _running(server, truncated):
-            seen = DnsResolver(timeout_s=30, port=port).ask("127.0.0.1", "big.rack.test")
+            seen = DnsQueryClient(timeout_s=30, port=port).ask("127.0.0.1", "big.rack.test")
     assert seen.value is not None
     assert len(seen.value) == 200
 
 
 def test_an_address_without_a_route_is_an_error() -> None:
-    assert DnsResolver(timeout_s=0.3, port=1).ask("255.255.255.255", "a.test").error
+    assert DnsQueryClient(timeout_s=0.3, port=1).ask("255.255.255.255", "a.test").error

@@ -7,7 +7,12 @@ import time
 
 import pytest
 
-from blackstart.drivers.timeouts import Abandoned, call_with_timeout, first_success, gather
+from blackstart.drivers.timeouts import (
+    ThreadCallTimeoutError,
+    call_with_timeout,
+    first_success,
+    gather,
+)
 from blackstart.errors import Rejected, TimedOut, Unreachable
 
 
@@ -53,7 +58,7 @@ def test_what_does_not_come_back_is_abandoned_and_nothing_more_is_begun() -> Non
     began = time.monotonic()
     answers = gather({"stuck": stuck, "later": later}, workers=1, timeout_s=0.3)
     assert time.monotonic() - began < 15  # it is stuck for 20 s
-    assert all(isinstance(answer, Abandoned) for answer in answers.values())
+    assert all(isinstance(answer, ThreadCallTimeoutError) for answer in answers.values())
     (worker,) = workers
     assert worker.is_alive()
     assert worker.daemon
@@ -81,7 +86,7 @@ def test_no_more_workers_than_allowed() -> None:
 
 def test_within_gives_the_result_or_names_what_was_late() -> None:
     assert call_with_timeout(lambda: 7, timeout_s=30, what="seven") == 7
-    with pytest.raises(Abandoned, match="the answer: no answer within 0 s"):
+    with pytest.raises(ThreadCallTimeoutError, match="the answer: no answer within 0 s"):
         call_with_timeout(lambda: threading.Event().wait(20), timeout_s=0.1, what="the answer")
 
 
@@ -91,7 +96,7 @@ def test_within_passes_the_calls_own_timeout_on() -> None:
 
     with pytest.raises(TimedOut, match="late by itself") as caught:
         call_with_timeout(late, timeout_s=30, what="x")
-    assert not isinstance(caught.value, Abandoned)
+    assert not isinstance(caught.value, ThreadCallTimeoutError)
 
 
 def test_where_nobody_answers_each_says_why_in_the_order_asked() -> None:

@@ -8,7 +8,7 @@ import pytest
 from blackstart.observe.collect.host.names import read_resolvers
 from blackstart.observe.collect.local_machine import _read_resolvers
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.subject import Unknown
+from blackstart.observe.hoststate.subject import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.clients import NAME_SERVERS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import parse
@@ -65,7 +65,7 @@ def test_changed_upstream_of_dnsmasq_warns_but_a_state_without_upstreams_does_no
 def test_unreadable_file_is_unknown(tmp_path, files, unreadable):
     write(tmp_path, files)
     (tmp_path / unreadable[1:]).mkdir(parents=True)  # which root cannot read either
-    with pytest.raises(Unknown, match=unreadable):
+    with pytest.raises(UnreadableHostStateError, match=unreadable):
         servers_in_state(tmp_path)
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.reports.drill import allure_program, files
-from blackstart.reports.drill.allure_program import NoReport
+from blackstart.reports.drill.allure_program import ReportGenerationError
 from tests.unit.reports import live_session
 
 
@@ -20,7 +20,7 @@ def allure() -> None:
     try:
         there = allure_program.allure_cli_path(cache).exists()
         allure_program.ensure_allure_installed(allure_program.find_node(with_npm=not there), cache)
-    except NoReport as error:
+    except ReportGenerationError as error:
         pytest.skip(str(error))
 
 

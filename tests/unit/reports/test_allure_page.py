@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.reports.drill.allure import patch_allure_page
-from blackstart.reports.drill.allure_program import NoReport
+from blackstart.reports.drill.allure_program import ReportGenerationError
 
 PROGRAM = b64encode(b"wait(globalThis.allureReportDataReady)").decode()
 TRACKER = """
@@ -61,5 +61,5 @@ def test_multi_file_allure_page_has_no_inline_data_and_no_analytics_script(tmp_p
 def test_unrecognised_allure_page_raises_instead_of_giving_an_empty_report(
     text: str, why: str, tmp_path: Path
 ) -> None:
-    with pytest.raises(NoReport, match=why):
+    with pytest.raises(ReportGenerationError, match=why):
         adapted(tmp_path, text)

@@ -16,7 +16,7 @@ from blackstart.predict.power.page import save_forecast
 from blackstart.reports.boot_graph.picture import draw
 from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.allure import render, render_without_allure
-from blackstart.reports.drill.allure_program import NoReport
+from blackstart.reports.drill.allure_program import ReportGenerationError
 from blackstart.reports.evidence.pack import PAGE, pack
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
@@ -46,7 +46,7 @@ def address(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[str]:
 
 
 def no_node(**_: object) -> None:
-    raise NoReport("no usable Node.js")
+    raise ReportGenerationError("no usable Node.js")
 
 
 @pytest.mark.parametrize("address", ["disk", "server"], indirect=True)

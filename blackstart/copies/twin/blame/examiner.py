@@ -1,4 +1,4 @@
-"""Find the cause of each loss in the twin's logs, and tell the host's faults from the twin's."""
+"""Find the cause of each loss in the twin's logs, and attribute it to the host or to the twin."""
 
 from __future__ import annotations
 

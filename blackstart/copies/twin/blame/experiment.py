@@ -1,7 +1,7 @@
 """Start a twin's failed services again, and record what each of them tries to reach.
 
 ``observer.pl`` attributes packets by control group, so all services can start together. It cannot
-tell who followed a path, and it may not run at all. Then a service is started once more, alone.
+show who followed a path, and it may not run at all. Then a service is started once more, alone.
 """
 
 from __future__ import annotations

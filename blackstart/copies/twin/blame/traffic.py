@@ -25,7 +25,7 @@ _HOST_NAME = re.compile(r"\w[\w.-]*", re.ASCII)
 
 @dataclass(frozen=True, slots=True, order=True)
 class CapturedDnsQuery:
-    """A DNS query. ``is_address`` tells A and AAAA from the types that getent(1) cannot ask for."""
+    """A DNS query. ``is_address`` is true for A and AAAA, the types that getent(1) can query."""
 
     name: str
     server: str

@@ -11,7 +11,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import DriverError, Unproven
 from blackstart.predict.upgrades.collect_guest import parse_engine, query_registries, read_sources
 from blackstart.predict.upgrades.downloads import NOT_FOUND, HttpError
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.jobs import SHELL
 from blackstart.predict.upgrades.model import ContainerImage
 from blackstart.predict.upgrades.registry import OciImageReference, fetch_image, remedy_for
@@ -26,7 +26,7 @@ def offer_packages(session: TwinSshSession) -> transport.AptTransportServer:
     if not session.run(SH("has_apt")):
         raise Unproven(f"{session.name} has no apt, which --download-packages needs")
     sources = read_sources(session.runner, session.name, session.address, session.slowness)
-    with closing(FileBundle()) as parcel:
+    with closing(FileTransferArchive()) as parcel:
         transport.add_method(parcel)
         session.transfer(parcel, PACKAGES, "apt's transport")
     session.run(SH("use_transport"), PACKAGES)
@@ -42,7 +42,7 @@ def serve(apt: transport.AptTransportServer) -> bool:
 def load_image(session: TwinSshSession, text: str, number: int, timeout_s: float) -> None:
     """Download an image as the twin's Docker would, and load it there. Raises ``Unproven``."""
     session.report(f"downloading {text}")
-    with closing(FileBundle()) as parcel:
+    with closing(FileTransferArchive()) as parcel:
         with fetch_image(_find_image(session, text)) as file:
             parcel.add("image.tar", file)
         parcel.add_job_and_digests(SHELL("prologue") + SH("load"))

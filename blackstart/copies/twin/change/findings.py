@@ -9,7 +9,7 @@ from blackstart.copies.twin.blame.examiner import clean
 from blackstart.copies.twin.change.model import APPLIES, CLAIMS
 from blackstart.copies.twin.change.trial import TwinChangeTrial
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
-from blackstart.copies.twin.findings import FindingFactory
+from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
@@ -21,7 +21,7 @@ NAMES_IN_SUMMARY = 3
 def findings(trial: TwinChangeTrial, command: str) -> Iterator[Finding]:
     """Yield the findings of the change's checks; ``command`` runs the same test again."""
 
-    report = FindingFactory(trial, CLAIMS, details=tuple(_effects(trial, 20)))
+    report = TwinFindingFactory(trial, CLAIMS, details=tuple(_effects(trial, 20)))
     for loss in report.losses:
         yield report.of_loss(loss, fix="" if loss.lack else _fix(loss, trial, command))
     if not report.losses and not trial.compared >= CLAIMS.keys():

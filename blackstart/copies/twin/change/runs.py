@@ -22,7 +22,7 @@ from blackstart.copies.twin.link import TwinNetworkLink
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.jobs import SHELL
 
 SH = ShellScriptFile(__file__)
@@ -71,7 +71,7 @@ def script(
     file: Path, session: TwinSshSession, echo: Callable[[str], None]
 ) -> Iterator[TwinChangeProcess]:
     """Start a script as root in the twin. It does not depend on the ssh connection."""
-    with closing(FileBundle()) as parcel, file.open("rb") as content:
+    with closing(FileTransferArchive()) as parcel, file.open("rb") as content:
         parcel.add("script", content)
         parcel.add_job_and_digests(SHELL("prologue") + SH("job", NAME=shlex.quote(session.name)))
         session.transfer(parcel, DIRECTORY, "the script")

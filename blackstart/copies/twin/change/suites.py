@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.copies.twin.findings import FindingFactory
+from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
@@ -20,7 +20,7 @@ def findings(
 ) -> Iterator[Finding]:
     """Yield a finding for each test that does not pass, or else one pass."""
 
-    report = FindingFactory(trial, {CHECK: CLAIM}, harms=harms)
+    report = TwinFindingFactory(trial, {CHECK: CLAIM}, harms=harms)
 
     def finding(verdict: Verdict, problem: str = "", evidence: tuple[str, ...] = ()) -> Finding:
         fix = f"examine the twin: {command} --shell" if verdict is Verdict.FAIL else ""

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from blackstart.copies.twin import boot, judge
 from blackstart.copies.twin.blame.examiner import clean
-from blackstart.copies.twin.boot import Stuck, TwinBootResult, twin_target
+from blackstart.copies.twin.boot import TwinBootResult, TwinBootStuckError, twin_target
 from blackstart.copies.twin.change import diagnosis, downloads, effects, runs
 from blackstart.copies.twin.change.model import APPLIES, BOOTS, KEEPS, LOGIN, TwinChangeCommand
 from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
@@ -110,7 +110,7 @@ class TwinChangeTrial(ModifyingTwinTrial):
                 self._check = KEEPS
                 self._expect_edits_of_change()
                 running = self._compare_running()
-            except Stuck as stuck:
+            except TwinBootStuckError as stuck:
                 self._report_no_login(stuck.loss, session, before)
                 return
             self.compared.add(LOGIN)
@@ -142,7 +142,10 @@ class TwinChangeTrial(ModifyingTwinTrial):
     def _apply(
         self, session: TwinSshSession, before: HostState, apt: AptTransportServer | None
     ) -> None:
-        """Run the change to its end. Raises ``Stuck`` if the twin is lost meanwhile."""
+        """Run the change to its end.
+
+        Raises ``TwinBootStuckError`` if the twin is lost meanwhile.
+        """
         timeout_s = self.change.timeout_s or TIMEOUT_S * session.slowness
         with self._start(session, before) as run:
             self.run_of_change, deadline = run, time.monotonic() + timeout_s
@@ -198,20 +201,20 @@ class TwinChangeTrial(ModifyingTwinTrial):
         baseline = replace(self.expected.baseline, state=state)
         self.expected = replace(self.expected, baseline=baseline)
 
-    # --- Keeping in touch with the twin. These methods raise ``Stuck``.
+    # --- Keeping in touch with the twin. These methods raise ``TwinBootStuckError``.
 
     def _boot_if_stopped(self) -> bool:
         """Boot the twin if the change has rebooted it, and report whether it had."""
         if not self.machine.has_stopped():
             return False
         if self.machine.shutdown_reason == "guest-shutdown":
-            raise Stuck(judge.no_login(LOGIN, "the change switches the twin off"))
+            raise TwinBootStuckError(judge.no_login(LOGIN, "the change switches the twin off"))
         self._has_rebooted_itself = True
         self.machine.restart()
         self.boots.append(self.BOOT_KIND)
         loss = self.new_boot().wait_until_started()
         if loss is not None and not self.machine.has_stopped():
-            raise Stuck(loss)
+            raise TwinBootStuckError(loss)
         return True
 
     def _await_login(self) -> None:
@@ -227,7 +230,9 @@ class TwinChangeTrial(ModifyingTwinTrial):
                 is_refused = isinstance(error, LoginRefused)
                 if time.monotonic() - since > (REFUSAL_S if is_refused else LOCKOUT_S):
                     expected = self.expected
-                    raise Stuck(diagnosis.lockout(expected.address, expected.port, error)) from None
+                    raise TwinBootStuckError(
+                        diagnosis.lockout(expected.address, expected.port, error)
+                    ) from None
                 time.sleep(REFUSED_PAUSE_S if is_refused else POLL_S)
 
     def _log_in(self) -> None:

@@ -9,7 +9,12 @@ from pathlib import PurePosixPath
 
 from blackstart.copies.twin.frozen.btrfs_trees import MOST_BYTES, copy_unshared
 from blackstart.copies.twin.frozen.disks import Region
-from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
+from blackstart.copies.twin.frozen.layout import (
+    BlockDeviceLayout,
+    DiskExtent,
+    Query,
+    SnapshotUnsupportedError,
+)
 from blackstart.copies.twin.frozen.steps import TakeBtrfsSnapshotsStep, script
 from blackstart.copies.twin.reader import RemoteDiskReader
 
@@ -68,23 +73,25 @@ def find(layout: BlockDeviceLayout, name: str) -> Iterator[BtrfsFilesystem | str
     for fields in found:
         try:
             yield _file_system(layout, name, fields)
-        except Unsupported as reason:
+        except SnapshotUnsupportedError as reason:
             where = ", ".join(fields.get("member", fields["fs"]))
             yield f"no snapshot of btrfs on {where}: {reason}"
 
 
 def _file_system(layout: BlockDeviceLayout, name: str, fields: Fields) -> BtrfsFilesystem:
     if "member" not in fields:
-        raise Unsupported("the command btrfs is not installed")
+        raise SnapshotUnsupportedError("the command btrfs is not installed")
     places = [layout.place(member) for member in fields["member"]]
     if striped := {"raid0", "raid10", "raid5", "raid6"} & {*fields.get("profile", ())}:
-        raise Unsupported(f"the profile {min(striped)} is not supported")
+        raise SnapshotUnsupportedError(f"the profile {min(striped)} is not supported")
     if not fields["checksum"][0].startswith("crc32c"):
-        raise Unsupported("only the checksum crc32c is supported")
+        raise SnapshotUnsupportedError("only the checksum crc32c is supported")
     if fields["operation"] != ["none"]:
-        raise Unsupported(f"it is busy with: {fields['operation'][0]}")
+        raise SnapshotUnsupportedError(f"it is busy with: {fields['operation'][0]}")
     if int(fields["used"][0]) > MOST_DATA:
-        raise Unsupported(f"the metadata of over {MOST_DATA >> 30} GiB is too large to copy")
+        raise SnapshotUnsupportedError(
+            f"the metadata of over {MOST_DATA >> 30} GiB is too large to copy"
+        )
     sources = {f"/dev/{member}" for member in fields["member"]}
     mounts = [
         it
@@ -93,16 +100,18 @@ def _file_system(layout: BlockDeviceLayout, name: str, fields: Fields) -> BtrfsF
     ]
     subvolumes = dict(_writable_subvolumes(fields, mounts))
     if not subvolumes:
-        raise Unsupported("no writable subvolume is mounted")
+        raise SnapshotUnsupportedError("no writable subvolume is mounted")
     if len(subvolumes) > MOST_SUBVOLUMES:
-        raise Unsupported(f"it has {len(subvolumes)} subvolumes; the limit is {MOST_SUBVOLUMES}")
+        raise SnapshotUnsupportedError(
+            f"it has {len(subvolumes)} subvolumes; the limit is {MOST_SUBVOLUMES}"
+        )
     for mount in mounts:
         mounted = re.search(r"\bsubvolid=(\d+)", mount["options"])
         if mounted and int(mounted[1]) not in subvolumes and mounted[1] not in _read_only(fields):
-            raise Unsupported(f"{mount['target']} shows only a part of its subvolume")
+            raise SnapshotUnsupportedError(f"{mount['target']} shows only a part of its subvolume")
     home = min(set(subvolumes.values()) & {it["target"] for it in mounts}, key=len, default=None)
     if home is None:
-        raise Unsupported("no writable subvolume is mounted")
+        raise SnapshotUnsupportedError("no writable subvolume is mounted")
     change = TakeBtrfsSnapshotsStep(mount=home, name=name, subvolumes=tuple(subvolumes.items()))
     return BtrfsFilesystem(change, fields["member"], places)
 

@@ -32,7 +32,7 @@ Range = tuple[int, int]
 """A logical address and a length."""
 
 
-class _Superseded(Exception):
+class _BtrfsGenerationChangedError(Exception):
     """The host has committed another transaction."""
 
 
@@ -60,7 +60,7 @@ def copy_unshared(
     for _ in range(ATTEMPTS):
         try:
             return _BtrfsTransactionCopier(reader, places, nodes).copy(snapshots)
-        except _Superseded:
+        except _BtrfsGenerationChangedError:
             continue
         except (struct.error, LookupError) as error:
             raise Unproven(f"could not parse the metadata of btrfs: {error!r}") from None
@@ -82,7 +82,7 @@ class _BtrfsTransactionCopier:
         self._generation = _u64(self._super, 72)
         for block in self._superblocks.values():
             if block[:4] != _checksum(block) or _u64(block, 72) != self._generation:
-                raise _Superseded
+                raise _BtrfsGenerationChangedError
         self._devices = {_u64(block, 201): place for place, block in self._superblocks.items()}
         if len(self._devices) != _u64(self._super, 136):
             raise Unproven("a device of btrfs is missing")
@@ -91,7 +91,7 @@ class _BtrfsTransactionCopier:
         self._needed: set[_BtrfsBlockPointer] = set()
 
     def copy(self, snapshots: Mapping[int, int]) -> list[InMemoryDiskRegion]:
-        """Return the saved regions. Raises ``_Superseded`` or ``Unproven``."""
+        """Return the saved regions. Raises ``_BtrfsGenerationChangedError`` or ``Unproven``."""
         block = self._super
         leaves = self._walk([_BtrfsBlockPointer(_u64(block, 88), _u64(block, 164), block[199])])
         self._chunks = sorted(_chunk(at, item) for _, at, item in _items(leaves, _CHUNK))
@@ -179,7 +179,7 @@ class _BtrfsTransactionCopier:
                 for address, length in ranges[first : first + BATCH]
             ]
             if _u64(self._read_superblock(self._first), 72) != self._generation:
-                raise _Superseded
+                raise _BtrfsGenerationChangedError
             yield from (future.result() for future in futures)
 
     def _locate(self, address: int) -> list[tuple[int, int]]:

@@ -41,7 +41,7 @@ Query = Callable[[str], str]
 """Runs a command on the host and returns its output. Raises ``DriverError`` if it fails."""
 
 
-class Unsupported(Exception):
+class SnapshotUnsupportedError(Exception):
     """Something cannot be snapshotted; the message says why."""
 
 
@@ -105,10 +105,10 @@ class BlockDeviceLayout:
     answers: Mapping[str, sections.ScriptSectionOutput]
 
     def place(self, name: str) -> DiskExtent:
-        """Locate a disk or partition. Raises ``Unsupported`` for any other device."""
+        """Locate a disk or partition. Raises ``SnapshotUnsupportedError`` for any other device."""
         device = self.devices.get(name.removeprefix("/dev/"))
         if device is None or device.place is None:
-            raise Unsupported(f"{name} is not a local disk or partition")
+            raise SnapshotUnsupportedError(f"{name} is not a local disk or partition")
         return device.place
 
     def numbered(self, major: str, minor: str) -> HostBlockDevice | None:

@@ -6,7 +6,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.copies.twin.frozen.disks import InMemoryDiskRegion, Region, SnapshotDiskRegion
-from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
+from blackstart.copies.twin.frozen.layout import (
+    BlockDeviceLayout,
+    DiskExtent,
+    Query,
+    SnapshotUnsupportedError,
+)
 from blackstart.copies.twin.frozen.steps import TakeLvmSnapshotStep, script
 from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 
@@ -61,7 +66,7 @@ def find(layout: BlockDeviceLayout, name: str) -> Iterator[LvmVolumeGroup | str]
     for group, rows in groups.items():
         try:
             yield _group(layout, name, group, rows)
-        except Unsupported as reason:
+        except SnapshotUnsupportedError as reason:
             yield f"no snapshot of LVM group {group}: {reason}"
 
 
@@ -73,7 +78,9 @@ def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]
     share = min(free // 2 // len(volumes), LARGEST) // extent * extent
     if share < SMALLEST:
         needed = 2 * len(volumes) * max(SMALLEST, extent)
-        raise Unsupported(f"it has {free // MIB} MiB of free extents and needs {needed // MIB} MiB")
+        raise SnapshotUnsupportedError(
+            f"it has {free // MIB} MiB of free extents and needs {needed // MIB} MiB"
+        )
     changes, extents, devices = [], [], []
     for index, (volume, runs) in enumerate(volumes.items()):
         change = TakeLvmSnapshotStep(
@@ -97,18 +104,20 @@ def _group(layout: BlockDeviceLayout, name: str, group: str, rows: Sequence[Row]
             extents.append(SnapshotDiskRegion(disk, start, length, path, int(run["seg_start"])))
     metadata = list(dict.fromkeys(it for row in rows for it in _metadata(row, places)))
     if sum(it.size for it in metadata) > MOST_METADATA:
-        raise Unsupported("its metadata areas are too large to copy")
+        raise SnapshotUnsupportedError("its metadata areas are too large to copy")
     return LvmVolumeGroup(f"LVM group {group}", lines, devices, changes, metadata, extents)
 
 
 def _physical_volumes(layout: BlockDeviceLayout, rows: Sequence[Row]) -> dict[str, DiskExtent]:
     attributes = rows[0]["vg_attr"]
     if attributes[0] != "w" or attributes[2:4] != "--" or attributes[5] != "-":
-        raise Unsupported("it is read-only, exported, incomplete or shared")
+        raise SnapshotUnsupportedError("it is read-only, exported, incomplete or shared")
     devices = {row["pv_name"]: layout.numbered(row["pv_major"], row["pv_minor"]) for row in rows}
     places = {name: layout.place(it.name if it else name) for name, it in devices.items()}
     if not any(device and device.mounts for device in devices.values()):
-        raise Unsupported("the host mounts nothing from it, so other hosts may share it")
+        raise SnapshotUnsupportedError(
+            "the host mounts nothing from it, so other hosts may share it"
+        )
     return places
 
 
@@ -137,7 +146,9 @@ def _choose_volumes(
             continue
         lines.append(f"no snapshot of {group}/{volume.strip('[]')}: {reason}")
     if not chosen:
-        raise Unsupported("; ".join(line.removeprefix("no snapshot of ") for line in lines))
+        raise SnapshotUnsupportedError(
+            "; ".join(line.removeprefix("no snapshot of ") for line in lines)
+        )
     return chosen, lines
 
 

@@ -17,7 +17,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from blackstart.copies.twin.frozen.disks import InMemoryDiskRegion, Region
-from blackstart.copies.twin.frozen.layout import BlockDeviceLayout, DiskExtent, Query, Unsupported
+from blackstart.copies.twin.frozen.layout import (
+    BlockDeviceLayout,
+    DiskExtent,
+    Query,
+    SnapshotUnsupportedError,
+)
 from blackstart.copies.twin.frozen.steps import TakeZfsCheckpointStep, script
 from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.errors import Unproven
@@ -180,19 +185,23 @@ def find(layout: BlockDeviceLayout, name: str) -> Iterator[ZfsPoolLayout | str]:
             _require_suitable(properties)
             places = [layout.place(member) for member in dict.fromkeys(members)]
             yield ZfsPoolLayout(TakeZfsCheckpointStep(pool=pool, name=name), members, places)
-        except Unsupported as reason:
+        except SnapshotUnsupportedError as reason:
             yield f"no checkpoint of ZFS pool {pool}: {reason}"
 
 
 def _require_suitable(properties: Sequence[str]) -> None:
     if len(properties) != 5 or properties[4] == "disabled":
-        raise Unsupported("it lacks the feature zpool_checkpoint")
+        raise SnapshotUnsupportedError("it lacks the feature zpool_checkpoint")
     health, capacity, readonly, checkpoint, feature = properties
     if health != "ONLINE":
-        raise Unsupported(f"it is {health}, and a checkpoint would prevent replacing a disk")
+        raise SnapshotUnsupportedError(
+            f"it is {health}, and a checkpoint would prevent replacing a disk"
+        )
     if readonly == "on":
-        raise Unsupported("it is read-only")
+        raise SnapshotUnsupportedError("it is read-only")
     if checkpoint != "-" or feature == "active":
-        raise Unsupported("it has a checkpoint already")
+        raise SnapshotUnsupportedError("it has a checkpoint already")
     if int(capacity) > FULLEST_PERCENT:
-        raise Unsupported(f"it is {capacity}% full, and the limit is {FULLEST_PERCENT}%")
+        raise SnapshotUnsupportedError(
+            f"it is {capacity}% full, and the limit is {FULLEST_PERCENT}%"
+        )

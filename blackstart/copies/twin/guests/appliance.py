@@ -12,7 +12,7 @@ from blackstart.copies.twin.boot import LOADER_BYTES, MOST_RESETS, TwinBootResul
 from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
 from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
 from blackstart.copies.twin.guests.model import AGENT, RunningVm
-from blackstart.copies.twin.judge import ApplianceObservation
+from blackstart.copies.twin.judge import NoLoginTwinObservation
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.stuck import with_console
@@ -66,7 +66,7 @@ class ApplianceBootWatcher:
         examiner = TwinFailureDiagnoser(self._machine, HostState())
         return with_console(loss, self._machine, self._console, examiner)
 
-    def _observe(self, *, timed_out: bool) -> ApplianceObservation:
+    def _observe(self, *, timed_out: bool) -> NoLoginTwinObservation:
         machine, console, stopped = self._machine, self._console, ""
         if machine.has_stopped():
             console.read()
@@ -87,7 +87,7 @@ class ApplianceBootWatcher:
             missing.append("its guest agent does not start")
         read = machine.bytes_read() - self._read_before
         prompt = console.passphrase_prompt()
-        return ApplianceObservation(
+        return NoLoginTwinObservation(
             stopped=stopped,
             dead_end=console.dead_end(),
             passphrase=clean(prompt[0]) if prompt else "",

@@ -66,11 +66,11 @@ class RunningGuestReader:
     def _find_disks(self, runner: CommandRunner, vm: RunningVm) -> None:
         try:
             if vm.obstacle:
-                raise (images.Remote if vm.has_remote_disk else Unproven)(vm.obstacle)
+                raise (images.NetworkDriveError if vm.has_remote_disk else Unproven)(vm.obstacle)
             found = images.resolve(runner, self._name, vm)
         except Unproven as error:
             self.siblings[vm.id] = error
-            if isinstance(error, images.Remote):
+            if isinstance(error, images.NetworkDriveError):
                 self._lacks[vm.id] = TwinLimitation("the twin cannot reach the server of its disks")
             return
         self.siblings[vm.id] = VmWithDisks(vm, found)

@@ -28,7 +28,7 @@ class DiskImageLayer:
     is_on_san: bool = False
 
 
-class Remote(Unproven):
+class NetworkDriveError(Unproven):
     """A drive is on a storage server to which QEMU connects by itself, as with Ceph."""
 
 
@@ -60,7 +60,9 @@ def resolve(runner: CommandRunner, host: str, vm: RunningVm) -> dict[VmDrive, Im
         if answer.error is not None:
             raise Unproven(f"{drive.source} could not be read: {answer.error}")
         if answer.lines == ("remote",):
-            raise Remote(f"{drive.source} is not a file or a block device on the hypervisor")
+            raise NetworkDriveError(
+                f"{drive.source} is not a file or a block device on the hypervisor"
+            )
         if answer.lines != ("missing",):
             images[drive] = parse(drive, answer.lines)
         elif drive.role not in ("cdrom", "template") and (drive.role, vm.manager) != (

@@ -10,7 +10,7 @@ from xml.etree.ElementTree import Element, ParseError, SubElement, fromstring, t
 from blackstart.copies.twin.guests.model import (
     PARKED_MIB,
     RunningVm,
-    Unsupported,
+    UnsupportedVmFeatureError,
     VmDrive,
     agent_devices,
     nic_device,
@@ -66,7 +66,7 @@ def parse(name: str, saved: str, running: str) -> RunningVm:
         domain = _xml(saved)
         vm = replace(vm, has_remote_disk=domain.find("devices/disk[@type='network']") is not None)
         return _LibvirtPciAllocator(domain, _xml(running).find("domain")).describe(vm)
-    except Unsupported as error:
+    except UnsupportedVmFeatureError as error:
         return replace(vm, obstacle=str(error))
     except (ParseError, ValueError, LookupError) as error:
         return replace(vm, obstacle=f"its saved definition could not be parsed: {error}")
@@ -123,7 +123,7 @@ class _LibvirtPciAllocator:
     def describe(self, vm: RunningVm) -> RunningVm:
         saved = self._saved
         if (architecture := _get(saved, "os/type", "arch", "x86_64")) not in ("x86_64", "i686"):
-            raise Unsupported(f"its architecture is {architecture}")
+            raise UnsupportedVmFeatureError(f"its architecture is {architecture}")
         disks = [*self._disks()]
         interfaces = [it for it in self._all("interface") if it.get("type") != "hostdev"]
         nics = [self._nic(index, it) for index, it in enumerate(interfaces)]
@@ -181,12 +181,12 @@ class _LibvirtPciAllocator:
             if model in _BRIDGES:
                 yield f"{_BRIDGES[model].format(index=index)},id=pci.{index}{self._place(bridge)}"
             elif index:
-                raise Unsupported(f"it has the PCI controller {model}")
+                raise UnsupportedVmFeatureError(f"it has the PCI controller {model}")
 
     def _nic(self, index: int, interface: Element) -> tuple[HostNic, str]:
         model, mac = _get(interface, "model", "type", "rtl8139"), _get(interface, "mac", "address")
         if not re.fullmatch(r"(\w\w:){5}\w\w", mac):
-            raise Unsupported("one of its NICs has no saved MAC address")
+            raise UnsupportedVmFeatureError("one of its NICs has no saved MAC address")
         model = model if model in _NICS else "virtio-net-pci"
         nic = HostNic(f"nic{index}", mac.lower(), model, _get(interface, "link", "state") != "down")
         onboard = int(_get(interface, "acpi", "index", "0"))
@@ -224,7 +224,9 @@ class _LibvirtPciAllocator:
         if kind == "volume":
             return f"{_get(disk, 'source', 'pool')}/{_get(disk, 'source', 'volume')}"
         if kind not in ("file", "block") or disk.find(".//encryption") is not None:
-            raise Unsupported(f"its disk {_get(disk, 'target', 'dev')} is remote or encrypted")
+            raise UnsupportedVmFeatureError(
+                f"its disk {_get(disk, 'target', 'dev')} is remote or encrypted"
+            )
         return _get(disk, "source", "file" if kind == "file" else "dev")
 
     def _disk_device(self, disk: Element, medium: str) -> str:
@@ -249,7 +251,7 @@ class _LibvirtPciAllocator:
             self._controllers[path] = f"qemu-xhci,id=usb{self._place_of(path)}"
             return "usb-storage,bus=usb.0"
         if bus != "scsi":
-            raise Unsupported(f"its disk {name} is on the bus {bus}")
+            raise UnsupportedVmFeatureError(f"its disk {name} is on the bus {bus}")
         model = _SCSI.get(_get(self._saved, f"devices/{path}", "model", "auto"), "virtio-scsi-pci")
         self._controllers[path] = f"{model},id=scsi{index}{self._place_of(path)}"
         place = f"scsi-id={unit}" if model == "lsi53c895a" else f"scsi-id={target},lun={unit}"
@@ -275,10 +277,10 @@ class _LibvirtPciAllocator:
         code = "" if firmware is None else firmware.findtext("loader", "").strip()
         if firmware is None or not code:
             if _get(self._saved, "os", "firmware") == "efi":
-                raise Unsupported("libvirt has not chosen its UEFI firmware yet")
+                raise UnsupportedVmFeatureError("libvirt has not chosen its UEFI firmware yet")
             return
         if _get(firmware, "loader", "type") != "pflash":
-            raise Unsupported(f"it has its own firmware, {code}")
+            raise UnsupportedVmFeatureError(f"it has its own firmware, {code}")
         code_format = _get(firmware, "loader", "format", "raw")
         yield VmDrive("firmware", code, code_format)
         own = firmware.findtext("nvram", "").strip() or _get(firmware, "nvram/source", "file")

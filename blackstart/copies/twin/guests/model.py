@@ -75,7 +75,7 @@ class RunningVm:
     pending: tuple[str, ...] = ()
 
 
-class Unsupported(ValueError):
+class UnsupportedVmFeatureError(ValueError):
     """A virtual machine has something that a twin cannot imitate, which the message names."""
 
 

@@ -12,7 +12,7 @@ from blackstart.copies.twin.guests.model import (
     PARKED_MIB,
     Role,
     RunningVm,
-    Unsupported,
+    UnsupportedVmFeatureError,
     VmDrive,
     agent_devices,
     nic_device,
@@ -63,7 +63,7 @@ def parse(vmid: str, text: str) -> RunningVm:
         return replace(vm, obstacle="its configuration is missing")
     try:
         return _ProxmoxPciAllocator(config).describe(vm)
-    except Unsupported as error:
+    except UnsupportedVmFeatureError as error:
         return replace(vm, obstacle=str(error))
     except (ValueError, LookupError) as error:
         return replace(vm, obstacle=f"its configuration could not be parsed: {error}")
@@ -126,7 +126,7 @@ class _ProxmoxPciAllocator:
     def describe(self, vm: RunningVm) -> RunningVm:
         config = self._config
         if (architecture := config.get("arch", "x86_64")) != "x86_64":
-            raise Unsupported(f"its architecture is {architecture}")
+            raise UnsupportedVmFeatureError(f"its architecture is {architecture}")
         disks = [self._disk(index, key) for index, key in enumerate(self._drives)]
         numbers = sorted(int(key[3:]) for key in config if re.fullmatch(r"net\d+", key))
         nics = {number: self._nic(index, number) for index, number in enumerate(numbers)}
@@ -215,7 +215,7 @@ class _ProxmoxPciAllocator:
             place = _place(0, 5 + controller)
             unit = f"lun={number}" if self._scsi == "virtio-scsi-pci" else f"scsi-id={target}"
             if controller > 1:
-                raise Unsupported("it has more than two SCSI controllers")
+                raise UnsupportedVmFeatureError("it has more than two SCSI controllers")
         model = escape(_SCSI.get(self._scsi, self._scsi))
         self._controllers[f"{model},id=scsi{controller}{place}"] = None
         return f"scsi-{medium},bus=scsi{controller}.0,{unit},device_id=drive-{key}"
@@ -225,7 +225,7 @@ class _ProxmoxPciAllocator:
         macs = (it for it in options.items() if re.fullmatch(r"(\w\w:){5}\w\w", it[1]))
         model, mac = next(macs, ("", ""))
         if not mac:
-            raise Unsupported(f"its NIC net{number} has no MAC address")
+            raise UnsupportedVmFeatureError(f"its NIC net{number} has no MAC address")
         model = options.get("model", model)
         model = model if model in _NICS else "virtio-net-pci"
         nic = HostNic(f"nic{index}", mac.lower(), model, options.get("link_down") != "1")

@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv4Interface, ip_address
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.emulator import X86, QemuBuild, machine_types
+from blackstart.copies.twin.emulator import X86, QemuInstallation, machine_types
 from blackstart.copies.twin.guests.answers import LiveVmAddress, LiveVmProbeResults
 from blackstart.copies.twin.guests.images import DiskImageLayer, Image
 from blackstart.copies.twin.guests.model import AGENT, Role, RunningVm, VmDrive
-from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, SshEndpoints
+from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, SshConnectionAddresses
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.reader import MAY_GROW
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
@@ -44,7 +44,7 @@ class VmWithDisks:
         return [HostDisk(it.path, it.extent, "", serial=it.path) for it in self._layers]
 
     def plan(
-        self, host: HostHardwareProfile, emulator: QemuBuild, memory_mib: int, cpus: int
+        self, host: HostHardwareProfile, emulator: QemuInstallation, memory_mib: int, cpus: int
     ) -> TwinVmSpec:
         """Return what QEMU runs; ``host`` describes the guest. Raises ``Unproven``."""
         vm, attached = self.vm, [it for it in self.vm.drives if it.is_attached]
@@ -97,7 +97,7 @@ class VmWithDisks:
         return code, variables
 
 
-def _machine_type(wanted: str, emulator: QemuBuild) -> str:
+def _machine_type(wanted: str, emulator: QemuInstallation) -> str:
     """Return the guest's machine type if this QEMU has it, or else the newest of its family."""
     if wanted in machine_types(emulator):
         return wanted
@@ -120,7 +120,9 @@ def as_host(
         disks=(),
         nics=vm.nics,
         segments=tuple(_segment(n, vm, answers, hypervisor) for n in range(len(vm.nics))),
-        login=SshEndpoints(client, str(first.address.ip), 22) if first and client else None,
+        login=SshConnectionAddresses(client, str(first.address.ip), 22)
+        if first and client
+        else None,
         name_servers=hypervisor.name_servers,
         kernel_parameters=tuple(vm.kernel_parameters.split()),
     )

@@ -12,7 +12,7 @@ from urllib.parse import quote
 from blackstart.copies.twin import probes
 from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.boot import TwinBootResult
-from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.emulator import QemuInstallation
 from blackstart.copies.twin.guests import answers, sibling
 from blackstart.copies.twin.guests.appliance import ApplianceBootWatcher
 from blackstart.copies.twin.guests.model import RunningVm
@@ -23,7 +23,7 @@ from blackstart.copies.twin.machine import TwinVm, TwinVmSpec
 from blackstart.copies.twin.trial import (
     EMULATION_FACTOR,
     LEAST_BOOT_S,
-    TwinTrial,
+    TwinBootTest,
     boot_until_confirmed,
 )
 from blackstart.drivers.ssh.connection import SshTarget
@@ -32,7 +32,7 @@ from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.pace import paced
 
 
-def boot_guests(node: TwinTrial) -> Iterator[TwinRegression]:
+def boot_guests(node: TwinBootTest) -> Iterator[TwinRegression]:
     """Yield what the virtual machines lose in their own twins, after the twin of their node."""
     if node.guests is None:
         return
@@ -76,7 +76,7 @@ def _as_loss_of_node(vm: RunningVm, loss: TwinRegression) -> TwinRegression:
 
 
 def _boot(
-    node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmProbeResults
+    node: TwinBootTest, disks: VmWithDisks, live: answers.LiveVmProbeResults
 ) -> Sequence[TwinRegression]:
     inventory = node.settings.inventory
     macs = {it.mac for it in disks.vm.nics}
@@ -99,18 +99,20 @@ def _with_screenshot(loss: TwinRegression, file: Path | None) -> TwinRegression:
     return replace(loss, evidence=(*loss.evidence, f"screenshot: {file}")) if file else loss
 
 
-def _record_name(node: TwinTrial, vm: RunningVm) -> str:
+def _record_name(node: TwinBootTest, vm: RunningVm) -> str:
     return f"{node.name}.{quote(vm.id, safe='')}"
 
 
-def _reporter(node: TwinTrial, vm: RunningVm) -> Callable[[str], None]:
+def _reporter(node: TwinBootTest, vm: RunningVm) -> Callable[[str], None]:
     return lambda stage: setattr(node, "stage", f"{VIRTUAL_MACHINE}{vm.label}: {stage}")
 
 
-class _SshGuestTwinTrial(TwinTrial):
+class _SshGuestTwinTrial(TwinBootTest):
     """A guest that is compared like a host. Its disks are read through its node."""
 
-    def __init__(self, node: TwinTrial, disks: VmWithDisks, name: str, target: SshTarget) -> None:
+    def __init__(
+        self, node: TwinBootTest, disks: VmWithDisks, name: str, target: SshTarget
+    ) -> None:
         super().__init__(name, target, node.runner, replace(node.settings, visit=None))
         self._node, self._disks = node, disks
 
@@ -125,7 +127,9 @@ class _SshGuestTwinTrial(TwinTrial):
         self._sync()
         return self._node.open_files(self._disks.paths, self._disks.files, self.name)
 
-    def _plan_for(self, host: HostHardwareProfile, qemu: QemuBuild, memory_mib: int) -> TwinVmSpec:
+    def _plan_for(
+        self, host: HostHardwareProfile, qemu: QemuInstallation, memory_mib: int
+    ) -> TwinVmSpec:
         return self._disks.plan(host, qemu, memory_mib, self.settings.resources.cpus)
 
 
@@ -133,7 +137,7 @@ class _ApplianceTwinTrial:
     """A guest without a login. It boots as after a power cut, and again to confirm a failure."""
 
     def __init__(
-        self, node: TwinTrial, disks: VmWithDisks, live: answers.LiveVmProbeResults
+        self, node: TwinBootTest, disks: VmWithDisks, live: answers.LiveVmProbeResults
     ) -> None:
         assert node.emulator is not None
         self._node, self._disks, self._live, self._qemu = node, disks, live, node.emulator

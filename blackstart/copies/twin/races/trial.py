@@ -26,7 +26,7 @@ from blackstart.copies.twin.races.model import (
 from blackstart.copies.twin.races.observe import UndelayedBootBaseline, consumer_of, observe
 from blackstart.copies.twin.races.search import StartupRaceSearch
 from blackstart.copies.twin.races.survey import read_topology
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.errors import DriverError, Unproven
 from blackstart.model.hosts.races import NETWORK, RaceTestResult
 from blackstart.observe.hoststate.changes import join_first_names
@@ -37,7 +37,7 @@ BOOT_KIND = "race"
 SURVEYING = "finding the providers to hold back"
 
 
-def find_races(trial: TwinTrial, *, is_of_change: bool = False) -> None:
+def find_races(trial: TwinBootTest, *, is_of_change: bool = False) -> None:
     """Test a twin whose usual boots have ended, and keep ``trial.races`` up to date."""
     StartupRaceTrial(trial, is_of_change=is_of_change).run()
 
@@ -45,7 +45,7 @@ def find_races(trial: TwinTrial, *, is_of_change: bool = False) -> None:
 class StartupRaceTrial:
     """The delayed boots of one twin."""
 
-    def __init__(self, trial: TwinTrial, *, is_of_change: bool) -> None:
+    def __init__(self, trial: TwinBootTest, *, is_of_change: bool) -> None:
         self._trial = trial
         self._empty = RaceTestResult(host=trial.name, is_of_change=is_of_change)
         self._search = StartupRaceSearch(ServiceDependencyGraph({}, ()))
@@ -151,7 +151,7 @@ class DelayedBootWatcher(TwinBootWatcher):
 
     def __init__(
         self,
-        trial: TwinTrial,
+        trial: TwinBootTest,
         expected: TwinBootExpectations,
         label: str,
         is_new: Callable[[TwinRegression], bool],

@@ -1,4 +1,4 @@
-"""Decide what stands in for the parts of a site's network that have no twin.
+"""Choose substitutes for the parts of a site's network that have no twin.
 
 This computer joins every network of the twins. It takes the address that the real hosts see it at,
 so that their firewalls treat it alike, and those of routers and name servers without a twin.
@@ -44,8 +44,8 @@ class TwinNetworkLayout:
         sources: This computer's interface and source address for each subnet.
         addresses: This computer's addresses, each with its interface; ``lo`` for a remote one.
         routes: The twin that routes to each guest behind its own bridge.
-        gateways: The routers that this computer stands in for.
-        name_servers: The name servers that it stands in for.
+        gateways: The routers that this computer emulates.
+        name_servers: The name servers that it emulates.
         resolvers: The name servers that it uses.
         leases: The leases that it offers, by interface and MAC address.
         assumed: The subnets of guests whose size and router had to be guessed.

@@ -110,7 +110,7 @@ class TwinSitePlan:
         yield from (("left out", text) for text in self.left_out())
 
     def substitutes(self) -> Iterator[str]:
-        """Describe what stands in for the things that have no twin."""
+        """Describe the substitutes for the devices that have no twin."""
         layout = self.layout
         for address in layout.gateways:
             yield f"router {address}: routes between the twins; no firewall and no internet"

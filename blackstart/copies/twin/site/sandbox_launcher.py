@@ -44,7 +44,7 @@ def enter_namespaces(more: int = 0, *, as_root: bool = True) -> None:
         more: The flags of namespaces besides user, network and mount.
         as_root: If false, the process keeps its ids, and has its capabilities only until exec.
     """
-    process, (entered, tell) = Path(f"/proc/{os.getpid()}"), os.pipe()
+    process, (entered, notify) = Path(f"/proc/{os.getpid()}"), os.pipe()
     maps = {"setgroups": "deny"}
     for name, own in (("uid_map", os.geteuid()), ("gid_map", os.getegid())):
         maps[name] = f"{0 if as_root else own} {own} 1"
@@ -55,14 +55,14 @@ def enter_namespaces(more: int = 0, *, as_root: bool = True) -> None:
     if (helper := os.fork()) == 0:
         status = 1
         try:
-            os.close(tell)
+            os.close(notify)
             for name, text in maps.items() if os.read(entered, 1) else ():
                 (process / name).write_text(text)
             status = 0
         finally:
             os._exit(status)
     check(libc.unshare(CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS | more), "unshare")
-    os.write(tell, b"1")
+    os.write(notify, b"1")
     if os.waitpid(helper, 0)[1] != 0:
         raise OSError("the user and group ids could not be mapped")
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from blackstart.copies.twin.coverage import assess_modified_twin, coverage_document, describe_counts
-from blackstart.copies.twin.findings import FindingFactory
+from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, TwinRegression
 from blackstart.copies.twin.upgrade.trial import TwinUpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
@@ -20,7 +20,7 @@ def findings(trial: TwinUpgradeTrial, command: str) -> Iterator[Finding]:
     """Yield the findings of the upgrade's checks; ``command`` runs the same test again."""
 
     details = (*_changes(trial), *(f"prompt: {prompt}" for prompt in trial.prompts))
-    report = FindingFactory(trial, UPGRADE_CLAIMS, harms=(UPGRADE,), details=details)
+    report = TwinFindingFactory(trial, UPGRADE_CLAIMS, harms=(UPGRADE,), details=details)
     for loss in report.losses:
         yield report.of_loss(loss, fix="" if loss.lack else _fix(loss, trial, command))
     if UPGRADE_INSTALLS not in trial.compared:

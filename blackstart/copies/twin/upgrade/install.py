@@ -12,7 +12,7 @@ from blackstart.errors import Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.collect_guest import read_package_upgrade
 from blackstart.predict.upgrades.downloads import fetch_package
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.installed import (
     InstalledPackages,
     deviations_from_plan,
@@ -61,7 +61,7 @@ def install(
 ) -> AptInstallResult:
     """Install the planned packages. Raises ``Unproven`` unless they install or dpkg fails."""
     before = InstalledPackages.read(session.run(SHELL("packages")))
-    with closing(FileBundle()) as parcel:
+    with closing(FileTransferArchive()) as parcel:
         for number, package in enumerate(upgrade.packages, 1):
             session.report(f"downloading package {number} of {len(upgrade.packages)}")
             with fetch_package(package, session.name) as file:

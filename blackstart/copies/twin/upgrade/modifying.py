@@ -7,12 +7,12 @@ from concurrent.futures import Future
 from typing import ClassVar
 
 from blackstart.copies.twin.boot import TwinBootExpectations, TwinBootResult
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.observe.suites.model import PytestSuite, PytestSuiteHosts, PytestSuiteResult
 from blackstart.observe.suites.run import run_suite
 
 
-class ModifyingTwinTrial(TwinTrial):
+class ModifyingTwinTrial(TwinBootTest):
     """A trial that may modify its twin after the usual boots, and runs suites before and after.
 
     Attributes:

@@ -10,7 +10,7 @@ from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import read_sources
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.jobs import SHELL
 
 SH = ShellScriptFile(__file__)
@@ -34,7 +34,7 @@ def switch_release(session: TwinSshSession, release: str, timeout_s: float) -> N
     if present != release:
         session.run(SH("switch"), present, release)
     sources = read_sources(session.runner, session.name, session.address, session.slowness)
-    with closing(FileBundle()) as parcel:
+    with closing(FileTransferArchive()) as parcel:
         transport.add_method(parcel)
         parcel.add_job_and_digests(SH("update"))
         session.transfer(parcel, DIRECTORY, "package lists")

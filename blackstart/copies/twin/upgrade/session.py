@@ -16,7 +16,7 @@ from blackstart.copies.twin.reader import CommandStream
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unproven, Unreachable
 from blackstart.pace import paced
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.job_log import UpgradeLogSummary, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL, UpgradeJobState, UpgradeJobTracker
 
@@ -73,7 +73,7 @@ class TwinSshSession:
             raise Unproven(f"a command failed in the twin: {error}")
         return result.stdout
 
-    def transfer(self, parcel: FileBundle, directory: str, what: str) -> None:
+    def transfer(self, parcel: FileTransferArchive, directory: str, what: str) -> None:
         """Write the files of a parcel into a directory of the twin."""
         script = f"exec 2>&1\n{SHELL('receive')}echo {_RECEIVED.decode()}"
         sent = 0

@@ -16,13 +16,13 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.predict.upgrades.collect_guest import AptSources
 from blackstart.predict.upgrades.downloads import HttpError, fetch_index
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 
 SH = ShellScriptFile(__file__)
 NOT_A_SOURCE = "blackstart fetches only files of the apt sources"
 
 
-def add_method(parcel: FileBundle) -> None:
+def add_method(parcel: FileTransferArchive) -> None:
     """Add the transport to a parcel, as the file ``method``."""
     parcel.add("method", BytesIO(f"#!/bin/sh\n{SH('method')}".encode()))
 
@@ -57,7 +57,7 @@ class AptTransportServer:
 
     def _reply(self, request: str, uri: str) -> None:
         url, reply = self.sources.index_url(uri), NOT_A_SOURCE
-        with closing(FileBundle()) as parcel:
+        with closing(FileTransferArchive()) as parcel:
             if url is not None:
                 reply, proxy = "404 Not Found", self.sources.proxy(url)
                 with suppress(HttpError), fetch_index(url, proxy, self.session.name) as file:

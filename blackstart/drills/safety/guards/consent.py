@@ -7,7 +7,7 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.drills.faults.base import ONLY_BY_NAME, SERVICE, FaultPlan
-from blackstart.drills.safety.drill_cache import DrillCache
+from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -61,7 +61,7 @@ def _last_entry_time(directory: Path) -> float:
         return 0.0
 
 
-_LAST_ENTRY_TIMES = DrillCache("end-times", float, _last_entry_time)
+_LAST_ENTRY_TIMES = PerDrillResultCache("end-times", float, _last_entry_time)
 
 
 class SiteArmedGuard:

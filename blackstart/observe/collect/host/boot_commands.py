@@ -11,7 +11,12 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import (
+    HIDDEN,
+    ShellScriptFile,
+    UnexpectedOutputError,
+    shell_section,
+)
 from blackstart.model.hosts.boot import VolatilePathUse
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.values.observed import Observed
@@ -66,7 +71,7 @@ def parse_boot_commands(lines: Lines) -> tuple[BootCommand, ...]:
         elif kind == "act" and len(words) >= 2:
             rows.append(words)
         elif kind != "volatile":
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     return tuple(
         BootCommand(file=origin, program=program, words=tuple(words))
         for file, program, *words in rows

@@ -11,8 +11,8 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     HIDDEN,
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     only_if_path_exists,
     shell_section,
 )
@@ -31,7 +31,7 @@ def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile
     """
     results = {path: (state, why) for state, path, why in (f"{it} ".split(" ", 2) for it in lines)}
     if not all(path.startswith("/") for path in results):
-        raise NotUnderstood(lines[0][:80])
+        raise UnexpectedOutputError(lines[0][:80])
     found = []
     for kind, release, path in listed:
         state, reason = results.get(

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
@@ -33,7 +33,7 @@ def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
     for line in filter(None, lines):
         match = _LINE.fullmatch(line)
         if match is None:
-            raise NotUnderstood(mask_log_line(line)[:80])
+            raise UnexpectedOutputError(mask_log_line(line)[:80])
         message = mask_log_line(" ".join(_TIMESTAMP.sub("", match[3]).split()))[:_LONGEST]
         yield match[2], message, not (match[1] or _ENVIRONMENT_ERROR.search(message))
 

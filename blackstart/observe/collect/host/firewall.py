@@ -15,7 +15,7 @@ from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.drivers.timeouts import observe
 from blackstart.model.firewall.connections import (
     EPHEMERAL,
@@ -192,7 +192,7 @@ def _split_output(lines: Lines) -> tuple[_HostNetwork, list[tuple[str, dict[str,
         elif kind in _OF_HOST:
             host.lines[kind].append(rest)
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     return host, files
 
 

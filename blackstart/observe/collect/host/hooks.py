@@ -14,7 +14,7 @@ from ipaddress import ip_network
 from pathlib import PurePosixPath
 from typing import TypeVar
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.hosts.manual_changes import UnsavedSetting
 from blackstart.model.hosts.network import Nic
 from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedSystemdUnit
@@ -110,7 +110,7 @@ def read_hooks(lines: Lines) -> tuple[SystemSettingCommand, ...]:
         elif kind == "value":
             values.setdefault(file, set()).update(words)
         elif kind not in (*_KINDS, "closed"):
-            raise NotUnderstood(kind[:80])
+            raise UnexpectedOutputError(kind[:80])
     found = []
     blocks: dict[str, str] = {}
     for kind, file, *words in rows:

@@ -13,8 +13,8 @@ from typing import Any, get_args
 
 from blackstart.drivers.sections import (
     FOUND,
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     builtin_section,
     only_if_path_exists,
     shell_section,
@@ -82,7 +82,7 @@ def read_loader(lines: Lines) -> BootLoader:
         elif kind == "grub":
             grub.append(rest)
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     return BootLoader(named=named, grub=tuple(grub))
 
 
@@ -92,7 +92,7 @@ def parse_menu_timeouts(lines: Lines) -> tuple[GrubMenuTimeout, ...]:
     for line in lines:
         match = _LINE.match(line)
         if match is None:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
         found += [
             GrubMenuTimeout(file=match[1], line=int(match[2]), text=text, seconds=int(seconds))
             for text, seconds in _TIMEOUT.findall(match[3])

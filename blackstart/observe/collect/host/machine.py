@@ -8,8 +8,8 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     HIDDEN,
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     builtin_section,
     only_if_path_exists,
     parse_yes_no,
@@ -51,7 +51,7 @@ def parse_container_type(lines: Lines) -> str:
     """Parse the type of container that the host runs in; empty if it is not a container."""
     word, _, kind = (lines[0] if lines else "").partition(" ")
     if word != "container":
-        raise NotUnderstood(repr(lines[:1]))
+        raise UnexpectedOutputError(repr(lines[:1]))
     return kind.strip()
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 
@@ -25,7 +25,7 @@ def _parse_module_lines(lines: Lines) -> Iterator[tuple[str, str, str]]:
     for line in lines:
         match = _MODULE.match(line)
         if match is None:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
         yield names.setdefault(match[3].replace("-", "_"), match[3]), match[1], match[2]
 
 

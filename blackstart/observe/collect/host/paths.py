@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ScriptSection,
+    UnexpectedOutputError,
     builtin_section,
     require_outputs,
     run,
@@ -53,7 +53,7 @@ def collect_path_states(
         there = {path: word == "yes" for word, _, path in rows}
         missing, arc = set(wanted) - set(there), "".join(lines["arc"])
         if missing or not arc.isdigit():
-            raise NotUnderstood(", ".join(sorted(missing)) or arc)
+            raise UnexpectedOutputError(", ".join(sorted(missing)) or arc)
         return HostPathFacts(exists=there, arc_least=int(arc))
 
     return observe(f"ssh {host}: test -e", read)

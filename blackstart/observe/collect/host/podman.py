@@ -13,8 +13,8 @@ from typing import Any
 
 from blackstart.drivers.sections import (
     NO_RIGHT,
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     only_if_path_exists,
     shell_section,
 )
@@ -62,7 +62,7 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
             continue
         fields = [field.replace("<no value>", "") for field in line.split("|")]
         if len(fields) != len(_FIELDS) + 1 or not number:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
         name, policy, removed, infra, unit, manager, toolbox, by = fields
         found.append(
             PodmanContainer(

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     only_if_path_exists,
     shell_section,
 )
@@ -42,7 +42,7 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[UnsavedSetting, ...]:
         is_policy = kind == "policy"
         kind = "route" if is_policy else kind
         if kind not in SETTINGS or not text:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
         found.append(UnsavedSetting(kind=kind, text=text, is_policy=is_policy))
     return tuple(dict.fromkeys(found))
 
@@ -71,7 +71,9 @@ def parse_runtime_only_openings(lines: Lines) -> Lines:
     end = lines.index("kept:")
     now, kept = _parse_zone_openings(lines[:end]), _parse_zone_openings(lines[end + 1 :])
     if now - kept and lines[-1] == "scripted":
-        raise NotUnderstood("a script runs firewall-cmd, and may restore these rules at boot")
+        raise UnexpectedOutputError(
+            "a script runs firewall-cmd, and may restore these rules at boot"
+        )
     return tuple(
         f"--zone={zone} --add-{key.removesuffix('s')}={word}"
         for zone, key, word in sorted(now - kept)

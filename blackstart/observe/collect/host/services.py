@@ -12,7 +12,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Literal
 
-from blackstart.drivers.sections import HIDDEN, NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import (
+    HIDDEN,
+    ShellScriptFile,
+    UnexpectedOutputError,
+    shell_section,
+)
 from blackstart.model.hosts.services import (
     InvalidSystemdUnit,
     MissingServiceDependency,
@@ -79,7 +84,7 @@ def parse_rejected_units(lines: Lines) -> tuple[InvalidSystemdUnit, ...]:
         elif planned or _REFUSED.fullmatch(line) or line.startswith(_RUNTIME_MASK):
             continue
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
         found.setdefault(item.unit, item)
     return tuple(it for it in found.values() if f"{_RUNTIME_MASK}{it.culprit}" not in lines)
 
@@ -117,7 +122,7 @@ def parse_changed_services(lines: Lines) -> tuple[ServiceWithChangedFiles, ...]:
         elif match := _REPLACED.fullmatch(line):
             replaced[match[1]].append(match[2])
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     found = []
     for unit, places in sorted(uses.items()):
         newer = [

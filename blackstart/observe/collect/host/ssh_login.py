@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from typing import Any
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.hosts.access import SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
@@ -138,7 +138,7 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
         return SshLoginAfterReboot.model_validate({"state": lines[0] if lines else "absent"})
     kind, *words = lines[0].split()
     if kind != "login" or len(words) != 5:
-        raise NotUnderstood(lines[0][:80])
+        raise UnexpectedOutputError(lines[0][:80])
     login = _SshdLoginContext(words[0], words[1], words[2], words[3], words[4])
     for line in lines[1:]:
         kind, _, rest = line.partition(" ")
@@ -152,7 +152,7 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
         elif kind == "config":
             login.config[key].append(value)
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     obstacles = tuple(
         SshLoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login)
     )

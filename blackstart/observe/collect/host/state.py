@@ -11,9 +11,9 @@ from uuid import UUID
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ScriptSectionOutput,
     ShellScriptFile,
+    UnexpectedOutputError,
     builtin_section,
     program_section,
     run,
@@ -164,7 +164,7 @@ def unreadable_host(host: str, error: str | DriverError) -> HostFactsWithVotes:
 
 def _require_single_word(lines: Lines) -> str:
     if len(lines) != 1 or len(lines[0].split()) != 1:
-        raise NotUnderstood(repr(lines)[:120])
+        raise UnexpectedOutputError(repr(lines)[:120])
     return lines[0]
 
 
@@ -173,20 +173,20 @@ def _parse_boot_id(lines: Lines) -> str:
     try:
         return str(UUID(word))
     except ValueError:
-        raise NotUnderstood(repr(word)) from None
+        raise UnexpectedOutputError(repr(word)) from None
 
 
 def _parse_uptime(lines: Lines) -> float:
     try:
         return float(lines[0].split()[0])
     except (IndexError, ValueError):
-        raise NotUnderstood(repr(lines)[:120]) from None
+        raise UnexpectedOutputError(repr(lines)[:120]) from None
 
 
 def _parse_system_state(lines: Lines) -> str:
     word = _require_single_word(lines)
     if word not in _STATES:
-        raise NotUnderstood(repr(word))
+        raise UnexpectedOutputError(repr(word))
     return word
 
 
@@ -196,7 +196,7 @@ def parse_failed_units(lines: Lines) -> Lines:
     for line in lines:
         fields = line.split()
         if len(fields) < 4 or fields[2] != "failed" or "." not in fields[0]:
-            raise NotUnderstood(repr(line))
+            raise UnexpectedOutputError(repr(line))
         units.append(fields[0])
     return tuple(sorted(units))
 
@@ -206,7 +206,7 @@ def _parse_available_memory(lines: Lines) -> int:
         match line.split():
             case ["MemAvailable:", amount, "kB"] if amount.isdigit():
                 return int(amount)
-    raise NotUnderstood("/proc/meminfo has no MemAvailable line")
+    raise UnexpectedOutputError("/proc/meminfo has no MemAvailable line")
 
 
 def _parse_addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
@@ -219,7 +219,7 @@ def _parse_addresses(lines: Lines) -> dict[str, tuple[str, ...]]:
     for line in lines:
         name, *fields = line.replace(" peer ", " peer=").split()
         if not fields:
-            raise NotUnderstood(repr(line))
+            raise UnexpectedOutputError(repr(line))
         plain = (field.partition("/")[0] for field in fields[1:])
         addresses = [
             canonical_address(it) for it in plain if family(it) and not it.startswith("fe80:")
@@ -236,24 +236,24 @@ def _parse_mounts(lines: Lines) -> tuple[Mount, ...]:
     for line in lines:
         fields = [unescape(field) for field in line.split(" ")]
         if len(fields) != 4 or fields[0] not in ("yes", "no") or not fields[3].startswith("/"):
-            raise NotUnderstood(repr(line))
+            raise UnexpectedOutputError(repr(line))
         answers, fstype, source, target = fields
         found.append(Mount(source=source, target=target, fstype=fstype, answers=answers == "yes"))
     if not found:
-        raise NotUnderstood("the mount table is empty")
+        raise UnexpectedOutputError("the mount table is empty")
     return tuple(sorted(found, key=lambda mount: (mount.target, mount.source)))
 
 
 def read_oom(lines: Lines, kills: int | None) -> Lines:
     """Return the kernel's log lines about OOM kills, newest last.
 
-    ``kills`` is the kernel's own count, if known. Raises ``NotUnderstood`` if the journal is too
-    incomplete to tell whether there were any.
+    ``kills`` is the kernel's own count, if known. Raises ``UnexpectedOutputError`` if the journal
+    is too incomplete to tell whether there were any.
     """
     if not lines and kills != 0:
-        raise NotUnderstood("the journal has no kernel messages from this boot")
+        raise UnexpectedOutputError("the journal has no kernel messages from this boot")
     if lines == (HAS_LINES,) and kills is None:
-        raise NotUnderstood("the journal has lost the beginning of this boot")
+        raise UnexpectedOutputError("the journal has lost the beginning of this boot")
     return tuple(line for line in lines if BOOT_BANNER not in line and line != HAS_LINES)
 
 
@@ -261,7 +261,7 @@ def read_count(lines: Lines) -> int:
     """Parse output that consists of a single non-negative integer."""
     word = _require_single_word(lines)
     if not word.isdigit():
-        raise NotUnderstood(repr(word))
+        raise UnexpectedOutputError(repr(word))
     return int(word)
 
 
@@ -271,4 +271,4 @@ def _parse_quorum_number(lines: Lines, what: str) -> int:
         name, colon, rest = line.partition(":")
         if colon and name.strip() == what and rest.split()[:1] and rest.split()[0].isdigit():
             return int(rest.split()[0])
-    raise NotUnderstood(f"no {what} in {' '.join(lines)[:80]!r}")
+    raise UnexpectedOutputError(f"no {what} in {' '.join(lines)[:80]!r}")

@@ -29,16 +29,17 @@ HIDDEN_FILE = "hidden "
 _UNREADABLE = "cut: not readable"
 
 
-class IncompleteFile(ValueError):
+class IncompleteFileTransferError(ValueError):
     """A file was transferred incompletely, or was altered in transfer."""
 
 
 def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """Parse the files that a host printed into numbered lines by path. Raises ``IncompleteFile``.
+    """Parse the files that a host printed into numbered lines by path.
 
     Each file begins with ``file NAME``, and each of its lines has the form ``NUMBER:LINE|``. The
     final ``|`` marks the true end, because the transport also splits at carriage returns and other
     Unicode line breaks.
+    Raises ``IncompleteFileTransferError``.
     """
     found: dict[str, list[tuple[int, str]]] = {}
     name, open_row = "", ""
@@ -48,21 +49,23 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
             found[name] = []
             continue
         if not open_row and line.startswith("cut: "):
-            raise IncompleteFile(f"{name}: {line.removeprefix('cut: ')}")
+            raise IncompleteFileTransferError(f"{name}: {line.removeprefix('cut: ')}")
         whole = f"{open_row}\r{line}" if open_row else line
         match = _ROW.match(whole)
         if match is None or name not in found:
-            raise IncompleteFile(f"{name or 'the first line'}: {whole[:80]!r}")
+            raise IncompleteFileTransferError(f"{name or 'the first line'}: {whole[:80]!r}")
         if not whole.endswith("|"):
             open_row = whole
             continue
         open_row = ""
         found[name].append((int(match[1]), match[2][:-1]))
     if open_row:
-        raise IncompleteFile(f"{name}: the transfer of the file was cut off")
+        raise IncompleteFileTransferError(f"{name}: the transfer of the file was cut off")
     for path, rows in found.items():
         if [number for number, _ in rows] != list(range(1, len(rows) + 1)):
-            raise IncompleteFile(f"{path}: lines were lost in the transfer of the file")
+            raise IncompleteFileTransferError(
+                f"{path}: lines were lost in the transfer of the file"
+            )
     return {path: tuple(rows) for path, rows in found.items()}
 
 
@@ -97,7 +100,10 @@ class _UnreadableFile(tuple[tuple[int, str], ...]):
 
 
 def _parse_available_files(lines: Sequence[str]) -> Mapping[str, Rows]:
-    """Parse the files, with a placeholder for each unreadable one. Raises ``IncompleteFile``."""
+    """Parse the files, with a placeholder for each unreadable one.
+
+    Raises ``IncompleteFileTransferError``.
+    """
     readable, unreadable = split_unreadable(lines)
     files = dict(read_files(readable))
     for path in unreadable:

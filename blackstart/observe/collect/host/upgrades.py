@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     only_if_path_exists,
     shell_section,
 )
@@ -38,7 +38,7 @@ def read_upgrades(lines: Lines) -> PackageVersions:
             case ["client", name, image, built]:
                 clients.append(DockerApiContainer(name=name, image=image, built=built))
             case words if words != ["confined"]:
-                raise NotUnderstood(line[:80])
+                raise UnexpectedOutputError(line[:80])
     return PackageVersions(
         installed=versions["installed"],
         due=versions["due"],

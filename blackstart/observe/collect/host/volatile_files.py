@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import NotUnderstood, ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.collect.host.subject import HostFactTopic, Lines
 
@@ -22,7 +22,7 @@ def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
                     VolatileDirectory(path=path, first_s=first_s, last_s=last_s, uptime_s=uptime_s)
                 )
             case _:
-                raise NotUnderstood(line[:80])
+                raise UnexpectedOutputError(line[:80])
     return tuple(found)
 
 

@@ -13,9 +13,9 @@ from ipaddress import ip_network
 from typing import Any
 
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ScriptSectionOutput,
     ShellScriptFile,
+    UnexpectedOutputError,
     only_if_installed,
     shell_section,
 )
@@ -76,7 +76,7 @@ def _parse_configurations(lines: Lines) -> dict[str, _WireGuardConfig]:
         elif interface:
             found[interface].lines.append("".join(line.split()))
         else:
-            raise NotUnderstood(line[:80])
+            raise UnexpectedOutputError(line[:80])
     return {name: it for name, it in found.items() if not any(map(_NOT_COMPARABLE.match, it.lines))}
 
 
@@ -86,7 +86,7 @@ def _unsaved_peers(
     if not saved and lines_with_tag(lines, "unavailable"):
         return  # only root may list peers, but there is no interface
     if unexpected := next((it for it in lines if "\t" not in it), ""):
-        raise NotUnderstood(unexpected[:80])
+        raise UnexpectedOutputError(unexpected[:80])
     live = kernel_settings.WIREGUARD.parse(
         HostScriptOutput({"wireguard": ScriptSectionOutput(lines)})
     )

@@ -7,9 +7,9 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ScriptSection,
     ShellScriptFile,
+    UnexpectedOutputError,
     program_section,
     shell_section,
 )
@@ -52,7 +52,7 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> HostShareWrites:
         kind, _, rest = line.partition(" ")
         records[kind].append(rest)
     if "complete" not in records:
-        raise NotUnderstood("the list of open files is incomplete; it needs awk and /proc")
+        raise UnexpectedOutputError("the list of open files is incomplete; it needs awk and /proc")
     mounts = {line.split()[0]: _parse_mount(line) for line in records["mount"]}
     rows = (line.split() for line in outputs["addresses"])
     return HostShareWrites(

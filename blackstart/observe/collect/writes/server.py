@@ -12,7 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
 
-from blackstart.drivers.sections import NotUnderstood, ScriptSection, ShellScriptFile, shell_section
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ShellScriptFile,
+    UnexpectedOutputError,
+    shell_section,
+)
 from blackstart.linux.mounts import parse_mountinfo, unescape
 from blackstart.model.hosts.mount_probe import PORTS
 from blackstart.model.hosts.open_writes import (
@@ -84,7 +89,7 @@ class _FileServerCounters:
 def _parse_samples(lines: Sequence[str]) -> list[_FileServerCounters]:
     _, *blocks = re.split(r"(?m)^sample$", "\n".join(lines))
     if len(blocks) != 2:
-        raise NotUnderstood(f"expected two samples of the connections, got {len(blocks)}")
+        raise UnexpectedOutputError(f"expected two samples of the connections, got {len(blocks)}")
     return [_parse_sample(block.splitlines()) for block in blocks]
 
 

@@ -39,7 +39,7 @@ _INNODB_PAGE = 16384
 _INNODB_INDEX, _INNODB_INSTANT = 17855, 18
 
 
-class LoginRequired(Exception):
+class DatabaseLoginRequiredError(Exception):
     """The server wants credentials."""
 
 
@@ -55,7 +55,7 @@ def read_server(process: HostProcess, address: str, *, may_connect: bool) -> Jso
         return _read_mysql(process, may_connect=may_connect)
     enter_root(process.pid)
     if may_connect:
-        with suppress(LoginRequired):
+        with suppress(DatabaseLoginRequiredError):
             return _query_postgres(ids, user)
         return {"databases": _read_postgres_files(), "refused": True}
     return {"databases": _read_postgres_files()}
@@ -67,7 +67,7 @@ def read_server(process: HostProcess, address: str, *, may_connect: bool) -> Jso
 def _query_postgres(ids: tuple[int, int], user: str) -> Json:
     lines = read_text("postmaster.pid").splitlines()
     if len(lines) < 5 or not lines[4].startswith("/"):
-        raise LoginRequired
+        raise DatabaseLoginRequiredError
     if ids[0] != os.geteuid():  # peer authentication accepts the server's own user
         os.setgid(ids[1])
         os.setuid(ids[0])
@@ -94,7 +94,7 @@ def _query(path: str, user: str, database: str, statement: str) -> list[list[str
                 kind, length = struct.unpack("!cI", receive(connection, 5))
                 body = receive(connection, length - 4)
                 if (kind == b"R" and body != bytes(4)) or (kind == b"E" and b"\0C28" in body):
-                    raise LoginRequired
+                    raise DatabaseLoginRequiredError
                 if kind == b"E":
                     raise OSError(re.findall(rb"\0M([^\0]*)", body)[0].decode(errors="replace"))
                 rows += [_columns(body)] if kind == b"D" else []

@@ -17,7 +17,7 @@ from itertools import takewhile
 
 from blackstart.linux.systemd import parse_blocks, show_arguments
 from blackstart.observe.hoststate.agent.crontabs import Obstacles, missing_user, read_cron_files
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -62,7 +62,7 @@ def read_deferred_jobs(services: RunningServices) -> Json:
     return found
 
 
-def _read(triggered: dict[str, str], disks: DiskIndex) -> Json:
+def _read(triggered: dict[str, str], disks: FilesystemDeviceIndex) -> Json:
     jobs = {**dict(_units(triggered)), **dict(_cron_jobs())}
     return {name: examine(job, disks) for name, job in jobs.items()}
 
@@ -159,7 +159,7 @@ def _is_usable(path: str, role: str, user: str) -> bool:
     return os.path.isfile(path) and (role == "file" or _is_executable(path, user))
 
 
-def examine(job: CronOrSystemdJob, disks: DiskIndex) -> Json:
+def examine(job: CronOrSystemdJob, disks: FilesystemDeviceIndex) -> Json:
     """Return the fields of ``ScheduledJobFiles``. An argument is named only if it is a program."""
     mounts = mounts_of("self")
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.accounts import ProcessCredentials, credentials_of
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error, enter_root
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.processes import HostProcess
@@ -57,7 +57,7 @@ def is_owner_with_data(unit: str) -> bool:
 
 
 def used_paths(
-    processes: Sequence[HostProcess], disks: DiskIndex | None = None
+    processes: Sequence[HostProcess], disks: FilesystemDeviceIndex | None = None
 ) -> Iterator[tuple[str, str, int]]:
     """Yield the role, path and process of each directory that a service may use.
 
@@ -72,7 +72,7 @@ def used_paths(
         if path not in ("", "/tmp")  # noqa: S108
     ]
     runtime = [*filter(None, first.environment.get("RUNTIME_DIRECTORY", "").split(":"))]
-    for role, path, pid in _named_paths(processes, disks or DiskIndex({}, [])):
+    for role, path, pid in _named_paths(processes, disks or FilesystemDeviceIndex({}, [])):
         # systemd empties a runtime directory at each stop, which a database in it does not expect.
         emptied = throwaway if _DATA_ROLE.match(role) else [*throwaway, *runtime]
         is_emptied = any(is_below(path, it) for it in emptied)
@@ -107,7 +107,7 @@ def _linked_paths(
 
 
 def _named_paths(
-    processes: Sequence[HostProcess], disks: DiskIndex
+    processes: Sequence[HostProcess], disks: FilesystemDeviceIndex
 ) -> Iterator[tuple[str, str, int]]:
     distinct = list({(it.name, it.link("cwd")): it for it in reversed(processes)}.values())[::-1]
     for number, process in enumerate(distinct[:8]):
@@ -168,7 +168,7 @@ class ProcessPathReader:
     """Reads the paths of one process in a child process. ``excluded`` paths are the host's."""
 
     pid: int
-    disks: DiskIndex
+    disks: FilesystemDeviceIndex
     excluded: Sequence[str]
 
     def read(self, paths: Mapping[str, Json], *, remote: bool) -> Json:

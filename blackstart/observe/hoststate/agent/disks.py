@@ -19,7 +19,7 @@ _STANDBY = (0x00, 0x01, 0x40)
 
 
 @dataclass(frozen=True)
-class DiskIndex:
+class FilesystemDeviceIndex:
     """The ``uuids`` of file systems by device, and the devices that lie on a sleeping disk.
 
     ``pools`` has the members of each file system that spans several devices, if they are known.
@@ -53,7 +53,7 @@ class DiskIndex:
 
 
 def read_disks() -> Json:
-    """Return the fields of ``DiskIndex``."""
+    """Return the fields of ``FilesystemDeviceIndex``."""
     uuids = {}
     for link in glob.glob("/dev/disk/by-uuid/*"):
         with suppress(OSError):

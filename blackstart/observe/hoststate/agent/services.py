@@ -11,7 +11,7 @@ from functools import partial
 from ipaddress import ip_address, ip_network
 
 from blackstart.observe.hoststate.agent.containers import engine_jobs
-from blackstart.observe.hoststate.agent.disks import DiskIndex, read_disks
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, read_disks
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, run_jobs
 from blackstart.observe.hoststate.agent.listeners import (
     dns_forwarders,
@@ -110,13 +110,13 @@ class RunningServices:
         """Return the details of an owner that is a container; none for a unit."""
         return self.containers.get(owner[10:], {}) if owner.startswith("container ") else {}
 
-    def _read_disks(self) -> DiskIndex:
+    def _read_disks(self) -> FilesystemDeviceIndex:
         disks = run_jobs({"disks": read_disks}, 2 * self.timeout_s)["disks"]
         pools: Json = {}
         if disks.get("asleep"):  # in a job of its own, because a suspended pool can hang it
             job = partial(read_pools, mounts_of("self"))
             pools = run_jobs({"pools": job}, 2 * self.timeout_s)["pools"]
-        return DiskIndex(
+        return FilesystemDeviceIndex(
             disks.get("uuids", {}), disks.get("asleep", []), pools, disks.get("root", "")
         )
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import cache
 
 from blackstart.linux.mounts import may_hang
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.jobs import read_text
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.processes import HostProcess
@@ -31,7 +31,7 @@ _USER_FILE = re.compile(r"(config|settings)\.(ini|json|toml|xml|ya?ml)|.*\.conf"
 _DIRECTORY_OPTIONS = ("--home", "-home", "--config", "--config-dir")
 
 
-def configured_paths(process: HostProcess, disks: DiskIndex) -> dict[str, str]:
+def configured_paths(process: HostProcess, disks: FilesystemDeviceIndex) -> dict[str, str]:
     """Return a service's data paths by the name of their setting.
 
     The settings are in the files that its command line names, in /etc/NAME, or in its user's

@@ -7,7 +7,7 @@ from typing import Any
 from blackstart.observe.hoststate.behaviour.model import (
     OutgoingConnection,
     ServiceBehaviour,
-    ServiceResource,
+    ServiceRuntimeResource,
 )
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
@@ -54,7 +54,9 @@ def with_history(
 def _merge(
     was: ServiceBehaviour, now: ServiceBehaviour, *, restarted: bool, is_second_read: bool
 ) -> ServiceBehaviour:
-    def merge_item(old: ServiceResource | None, new: ServiceResource) -> ServiceResource:
+    def merge_item(
+        old: ServiceRuntimeResource | None, new: ServiceRuntimeResource
+    ) -> ServiceRuntimeResource:
         update = {"recurs": old is not None and (restarted or old.recurs)}
         if is_second_read:
             update["is_fleeting"] = old is None or old.id != new.id

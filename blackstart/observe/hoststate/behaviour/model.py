@@ -11,7 +11,7 @@ _BULK_SEGMENT_BYTES = 500
 _POLL_SEGMENTS = 20
 
 
-class ServiceResource(Record):
+class ServiceRuntimeResource(Record):
     """Something that a service has.
 
     Attributes:
@@ -27,7 +27,7 @@ class ServiceResource(Record):
     recurs: bool = False
 
 
-class FileDescriptorGroup(ServiceResource):
+class FileDescriptorGroup(ServiceRuntimeResource):
     """The first of ``count`` like descriptors, and the first on which its process listens."""
 
     count: int = 1
@@ -96,7 +96,7 @@ class OpenFile(FileDescriptorGroup):
     beneath: str = ""
 
 
-class RunningProgram(ServiceResource):
+class RunningProgram(ServiceRuntimeResource):
     """A running program, which started ``delay_s`` after its service.
 
     ``accounts`` has the users that run it, each with the ids of its groups by name. Its ``role`` is
@@ -109,7 +109,7 @@ class RunningProgram(ServiceResource):
     accounts: dict[str, dict[str, int]] = {}
 
 
-class ServiceListener(ServiceResource):
+class ServiceListener(ServiceRuntimeResource):
     """A listening port or Unix socket. A setting names a port that ``is_configured``."""
 
     held_s: int = 0

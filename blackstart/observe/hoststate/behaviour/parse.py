@@ -14,17 +14,17 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.model import UNAVAILABLE
-from blackstart.observe.hoststate.subject import HostScriptOutput, Unknown
+from blackstart.observe.hoststate.subject import HostScriptOutput, UnreadableHostStateError
 from blackstart.runtime.echoes import without_excerpts
 
 _OUTSIDE_S = 0.7
 
 
 def parse_behaviour(output: HostScriptOutput) -> HostServiceBehaviour:
-    """Return what the host's services do. Raises ``Unknown``."""
+    """Return what the host's services do. Raises ``UnreadableHostStateError``."""
     report = output.agent("behaviour")
     if "services" not in report:
-        raise Unknown(report.get("failed") or UNAVAILABLE + report["unavailable"])
+        raise UnreadableHostStateError(report.get("failed") or UNAVAILABLE + report["unavailable"])
     return HostServiceBehaviour(
         services={owner: _parse_service(fields) for owner, fields in report["services"].items()},
         now=report["now"],

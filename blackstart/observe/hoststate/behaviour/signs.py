@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     HostServiceBehaviour,
     LoggedError,
     ServiceBehaviour,
-    ServiceResource,
+    ServiceRuntimeResource,
 )
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ListeningPort
@@ -132,7 +132,7 @@ class ServiceBeforeAfter:
         is_upgraded = bool(had and has and had.versions != has.versions)
         return self.restarted and (is_upgraded or self.was.version != self.now.version)
 
-    def is_of_first_process(self, item: ServiceResource) -> bool:
+    def is_of_first_process(self, item: ServiceRuntimeResource) -> bool:
         """Return whether an item lasted, in a program that had run since the service's start."""
         program = self.was.processes.get(item.holder)
         if program is None or program.is_fleeting or item.is_fleeting or program.role == ON_DEMAND:

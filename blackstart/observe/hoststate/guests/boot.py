@@ -29,7 +29,7 @@ MARGIN = 2
 """By which factor a counter must have exceeded its threshold to be expected again."""
 
 
-class BootIndicator(Enum):
+class GuestOsLivenessSignal(Enum):
     """A sign of a running operating system; its value describes its absence."""
 
     READS = "it has not loaded a kernel from its disks"
@@ -40,15 +40,18 @@ class BootIndicator(Enum):
     ADDRESS = "it does not answer at its address"
 
 
-def _signs(activity: GuestActivity, factor: int = 1) -> dict[BootIndicator, bool]:
+def _signs(activity: GuestActivity, factor: int = 1) -> dict[GuestOsLivenessSignal, bool]:
     """Return whether each sign that can be observed is present."""
     counters = {
-        BootIndicator.READS: (activity.read_bytes, KERNEL_BYTES * factor),
-        BootIndicator.FRAMES: (activity.frames, 1),
-        BootIndicator.DRIVER: (None if activity.frames is None else activity.nic_driver, 1),
-        BootIndicator.WRITES: (activity.written_bytes, MOUNT_BYTES * factor),
-        BootIndicator.AGENT: (activity.agent, 1),
-        BootIndicator.ADDRESS: (None if activity.addresses is None else len(activity.addresses), 1),
+        GuestOsLivenessSignal.READS: (activity.read_bytes, KERNEL_BYTES * factor),
+        GuestOsLivenessSignal.FRAMES: (activity.frames, 1),
+        GuestOsLivenessSignal.DRIVER: (None if activity.frames is None else activity.nic_driver, 1),
+        GuestOsLivenessSignal.WRITES: (activity.written_bytes, MOUNT_BYTES * factor),
+        GuestOsLivenessSignal.AGENT: (activity.agent, 1),
+        GuestOsLivenessSignal.ADDRESS: (
+            None if activity.addresses is None else len(activity.addresses),
+            1,
+        ),
     }
     return {sign: count >= least for sign, (count, least) in counters.items() if count is not None}
 
@@ -56,34 +59,44 @@ def _signs(activity: GuestActivity, factor: int = 1) -> dict[BootIndicator, bool
 def shows_system(activity: GuestActivity) -> bool:
     """Return whether a machine has done something that neither firmware nor a bare kernel does."""
     present = {sign for sign, is_present in _signs(activity).items() if is_present}
-    has_network = BootIndicator.FRAMES in present and bool(
-        present & {BootIndicator.READS, BootIndicator.DRIVER}
+    has_network = GuestOsLivenessSignal.FRAMES in present and bool(
+        present & {GuestOsLivenessSignal.READS, GuestOsLivenessSignal.DRIVER}
     )
     return (
         has_network
-        or BootIndicator.AGENT in present
+        or GuestOsLivenessSignal.AGENT in present
         or (activity.written_bytes or 0) >= WRITTEN_BYTES
     )
 
 
 def missing_signs(
     old: GuestState, new: GuestState, floating: Collection[str] = ()
-) -> list[BootIndicator]:
+) -> list[GuestOsLivenessSignal]:
     """Return the signs that a machine showed before, and is seen not to show now."""
     before, after = _signs(old.activity, MARGIN), _signs(new.activity)
-    missing = [sign for sign in BootIndicator if before.get(sign) and after.get(sign) is False]
-    excused = set() if {*(old.activity.addresses or ())} - {*floating} else {BootIndicator.ADDRESS}
+    missing = [
+        sign for sign in GuestOsLivenessSignal if before.get(sign) and after.get(sign) is False
+    ]
+    excused = (
+        set()
+        if {*(old.activity.addresses or ())} - {*floating}
+        else {GuestOsLivenessSignal.ADDRESS}
+    )
     if new.activity.agent or new.activity.resumed:
-        excused |= {BootIndicator.READS, BootIndicator.DRIVER, BootIndicator.WRITES}
+        excused |= {
+            GuestOsLivenessSignal.READS,
+            GuestOsLivenessSignal.DRIVER,
+            GuestOsLivenessSignal.WRITES,
+        }
     if new.activity.resumed:
-        excused.add(BootIndicator.FRAMES)
+        excused.add(GuestOsLivenessSignal.FRAMES)
     # A new process may have another NIC model. The old one keeps its counters when it is reset.
     if (
         new.process != old.process
-        and after.get(BootIndicator.WRITES)
-        and after.get(BootIndicator.FRAMES)
+        and after.get(GuestOsLivenessSignal.WRITES)
+        and after.get(GuestOsLivenessSignal.FRAMES)
     ):
-        excused.add(BootIndicator.DRIVER)
+        excused.add(GuestOsLivenessSignal.DRIVER)
     return [sign for sign in missing if sign not in excused]
 
 
@@ -104,7 +117,7 @@ def compare_boot(pair: GuestBeforeAfter) -> bool:
     if _is_up_without(new, missing) or old.has_login:  # a login that fails is reported by itself
         return True
     reasons, fix = _describe(old, missing), commands.inspect_boot(new)
-    start_s = FIRMWARE_S if BootIndicator.READS in missing else BOOT_S
+    start_s = FIRMWARE_S if GuestOsLivenessSignal.READS in missing else BOOT_S
     if _is_conclusive(old, new, missing):
         verb = "is not back as before" if shows_system(new.activity) else "has not booted"
         # A sign that varies between the reads of a baseline must not excuse the whole guest.
@@ -128,7 +141,7 @@ def compare_boot(pair: GuestBeforeAfter) -> bool:
     return False
 
 
-def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[BootIndicator]) -> bool:
+def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[GuestOsLivenessSignal]) -> bool:
     """Record a screen that shows a failed boot, unless the machine may have shown it before."""
     screen = pair.new.screen
     dead_end = find_guest_dead_end(screen.line) if screen else None
@@ -139,7 +152,7 @@ def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[BootIndicator])
     text = f'runs, but has not booted: {dead_end.text} ("{screen.line}")'
     if screen.file:
         text += f"; its screen is in {screen.file}"
-    boots_from_network = dead_end.in_firmware and BootIndicator.READS not in missing
+    boots_from_network = dead_end.in_firmware and GuestOsLivenessSignal.READS not in missing
     is_final = not (dead_end.may_end or boots_from_network)
     fix = commands.inspect_boot(pair.new)
     problem = pair.problem(text, fix=fix, after=NOT_BOOTED, kind=NOT_BOOTED, final=is_final)
@@ -147,29 +160,33 @@ def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[BootIndicator])
     return True
 
 
-def _is_up_without(guest: GuestState, missing: Collection[BootIndicator]) -> bool:
+def _is_up_without(guest: GuestState, missing: Collection[GuestOsLivenessSignal]) -> bool:
     """Return whether other evidence makes up for the missing signs, as in a quiet appliance."""
     if guest.screen and guest.screen.has_login_prompt:
-        return {*missing} <= {BootIndicator.WRITES, BootIndicator.DRIVER}
+        return {*missing} <= {GuestOsLivenessSignal.WRITES, GuestOsLivenessSignal.DRIVER}
     answers = bool(guest.activity.addresses) and shows_system(guest.activity)
-    return answers and guest.screen is not None and {*missing} == {BootIndicator.WRITES}
+    return answers and guest.screen is not None and {*missing} == {GuestOsLivenessSignal.WRITES}
 
 
-def _is_conclusive(old: GuestState, new: GuestState, missing: Collection[BootIndicator]) -> bool:
+def _is_conclusive(
+    old: GuestState, new: GuestState, missing: Collection[GuestOsLivenessSignal]
+) -> bool:
     """Return whether the missing signs show a failure. An idle system may lack one counter."""
     if not shows_system(old.activity):
-        return BootIndicator.READS in missing
-    if {BootIndicator.AGENT, BootIndicator.ADDRESS} & {*missing} or len(missing) > 1:
+        return GuestOsLivenessSignal.READS in missing
+    if {GuestOsLivenessSignal.AGENT, GuestOsLivenessSignal.ADDRESS} & {*missing} or len(
+        missing
+    ) > 1:
         return True
-    return bool({BootIndicator.READS, BootIndicator.DRIVER} & {*missing}) and not shows_system(
-        new.activity
-    )
+    return bool(
+        {GuestOsLivenessSignal.READS, GuestOsLivenessSignal.DRIVER} & {*missing}
+    ) and not shows_system(new.activity)
 
 
-def _describe(old: GuestState, missing: Collection[BootIndicator]) -> str:
+def _describe(old: GuestState, missing: Collection[GuestOsLivenessSignal]) -> str:
     addresses = ", ".join(old.activity.addresses or ())
     return ", and ".join(
-        f"{sign.value} ({addresses})" if sign is BootIndicator.ADDRESS else sign.value
+        f"{sign.value} ({addresses})" if sign is GuestOsLivenessSignal.ADDRESS else sign.value
         for sign in missing
-        if sign in [*missing][:2] or sign is BootIndicator.AGENT
+        if sign in [*missing][:2] or sign is GuestOsLivenessSignal.AGENT
     )

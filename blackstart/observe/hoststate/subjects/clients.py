@@ -28,7 +28,7 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
-    Unknown,
+    UnreadableHostStateError,
 )
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
@@ -41,10 +41,10 @@ _FIX = (
 
 def _parse_clients(output: HostScriptOutput) -> HostConnectivityState:
     if not (isinstance(output.report, str) or output.report.get(PART)):
-        raise Unknown(NOT_READ)
+        raise UnreadableHostStateError(NOT_READ)
     report = output.agent(PART)
     if "failed" in report:
-        raise Unknown(report["failed"])
+        raise UnreadableHostStateError(report["failed"])
     return HostConnectivityState(**report)
 
 
@@ -86,7 +86,7 @@ def _parse_name_servers(output: HostScriptOutput) -> tuple[str, ...]:
         servers = resolvers.parse_servers(read(resolvers.RESOLV_CONF))
         servers += resolvers.upstream_servers(read)
     except OSError as error:
-        raise Unknown(f"{UNAVAILABLE}{error}") from None
+        raise UnreadableHostStateError(f"{UNAVAILABLE}{error}") from None
     return tuple(server for server in dict.fromkeys(servers) if server != resolvers.RESOLVED_STUB)
 
 

@@ -21,7 +21,7 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
-    Unknown,
+    UnreadableHostStateError,
 )
 
 PART = "clusters"
@@ -31,7 +31,7 @@ _HERE = "this host"
 def _parse(output: HostScriptOutput) -> MachineClusterReport:
     errors = [output.sections[section.name].error for section in CLUSTER_VIEW.sections]
     if all(errors):
-        raise Unknown(errors[0])
+        raise UnreadableHostStateError(errors[0])
     return parse_view(output.sections)
 
 

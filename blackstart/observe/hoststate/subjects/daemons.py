@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import DaemonResource
+from blackstart.observe.hoststate.model import ResourceServedByDaemon
 from blackstart.observe.hoststate.subject import (
     HostStateTopic,
     HostStateTopicFlag,
@@ -15,8 +15,8 @@ from blackstart.observe.hoststate.subject import (
 
 def _compare_daemons(
     comparison: HostStateChangesBuilder,
-    old: Mapping[str, DaemonResource],
-    new: Mapping[str, DaemonResource],
+    old: Mapping[str, ResourceServedByDaemon],
+    new: Mapping[str, ResourceServedByDaemon],
 ) -> None:
     for item, was in old.items():
         if item not in new:
@@ -44,7 +44,9 @@ DAEMONS = HostStateTopic(
     "daemons",
     "running configurations",
     _compare_daemons,
-    lambda output: {name: DaemonResource(**it) for name, it in output.agent("daemons").items()},
+    lambda output: {
+        name: ResourceServedByDaemon(**it) for name, it in output.agent("daemons").items()
+    },
     category=HostStateTopicGroup.SERVICES,
     traits=HostStateTopicFlag.SECONDARY,
 )

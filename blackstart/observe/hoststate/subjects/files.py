@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopic,
     HostStateTopicGroup,
     Lines,
-    Unknown,
+    UnreadableHostStateError,
 )
 
 _SH = ShellScriptFile(__file__)
@@ -31,11 +31,11 @@ def _parse_file_digests(lines: Lines) -> dict[str, str]:
         if match := _DIGEST.fullmatch(line):
             digests[match[2]] = match[1][:DIGEST_DIGITS]
         elif "Permission denied" in line:
-            raise Unknown("reading all of /etc requires root")
+            raise UnreadableHostStateError("reading all of /etc requires root")
         elif "No such file" not in line:
-            raise Unknown(line[:80])
+            raise UnreadableHostStateError(line[:80])
     if not digests:
-        raise Unknown("no file in /etc could be read")
+        raise UnreadableHostStateError("no file in /etc could be read")
     return digests
 
 

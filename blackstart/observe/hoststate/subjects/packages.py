@@ -16,7 +16,7 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopic,
     HostStateTopicGroup,
     Lines,
-    Unknown,
+    UnreadableHostStateError,
 )
 
 _SH = ShellScriptFile(__file__)
@@ -37,7 +37,7 @@ def _parse_packages(lines: Lines) -> InstalledPackageState:
         if status not in _WORKING:
             unfinished.add(name)
     if not versions:
-        raise Unknown("the package manager lists no packages")
+        raise UnreadableHostStateError("the package manager lists no packages")
     return InstalledPackageState(
         versions={
             name: ", ".join(sorted(each, key=version_sort_key)) for name, each in versions.items()

@@ -7,8 +7,8 @@ from ipaddress import ip_address
 from typing import Any
 
 from blackstart.drivers.sections import (
-    NotUnderstood,
     ShellScriptFile,
+    UnexpectedOutputError,
     shell_section,
 )
 from blackstart.model.values.ip_addresses import parse_proc_net_address
@@ -62,7 +62,7 @@ def _parse_ports(lines: Lines) -> ListeningPorts:
                 key = f"{int(match[3], 16)}/{match[1]}"
                 addresses.setdefault(key, set()).add(str(parse_proc_net_address(match[2])))
         elif not line.startswith("range "):
-            raise NotUnderstood(line)
+            raise UnexpectedOutputError(line)
     listeners = {}
     for key, own in addresses.items():
         program, unit = owners.get(key, ("", ""))

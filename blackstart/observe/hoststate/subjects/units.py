@@ -37,7 +37,7 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopicFlag,
     HostStateTopicGroup,
     Lines,
-    Unknown,
+    UnreadableHostStateError,
     as_user,
     seconds_since,
     status_command,
@@ -155,7 +155,7 @@ def _parse_packages(text: str) -> dict[str, str]:
 def _parse_units(lines: Lines) -> SystemdState:
     manager, *shown = parse_blocks(lines)
     if not shown:
-        raise Unknown("systemd lists no units")
+        raise UnreadableHostStateError("systemd lists no units")
     clock, state = _read_clock(manager, shown), manager["SystemState"]
     # systemd calls itself starting for as long as any job is queued, as in a restart loop.
     targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]

@@ -41,7 +41,7 @@ def prefetching() -> Iterator[None]:
 def main() -> None:
     """Fill the caches and install Allure. After a failure, the report retries and explains it."""
     cache = allure_program.cache_directory()
-    with suppress(allure_program.NoReport, KeyboardInterrupt), signals_as_interrupts():
+    with suppress(allure_program.ReportGenerationError, KeyboardInterrupt), signals_as_interrupts():
         end_with_parent()
         for module in MODULES:
             with suppress(ImportError):  # matplotlib is optional

@@ -12,7 +12,7 @@ from blackstart.practice.rack import host, ssh, status
 from blackstart.practice.rack.demo.drills import DRILLS, INVENTORY, LatentMisconfiguration
 from blackstart.practice.rack.demo.prefetch import prefetching
 from blackstart.practice.rack.directories import cache
-from blackstart.practice.rack.errors import HostError, MachineError
+from blackstart.practice.rack.errors import RackMachineError, RackPrerequisiteError
 from blackstart.practice.rack.location import RackAccessLocation
 from blackstart.practice.rack.topology import DEMO
 from blackstart.reports.drill.summary import stored_summary
@@ -59,7 +59,7 @@ def _find_obstacle() -> str | None:
     try:
         host.require_installable_packages()
         host.ask_for_root()
-    except HostError as error:
+    except RackPrerequisiteError as error:
         return f"{error.problem}; {error.remedy}"
     return None
 
@@ -84,7 +84,7 @@ def _drill(tests: Sequence[str], *options: str) -> int:
 
 
 def _drill_defect(defect: LatentMisconfiguration) -> int:
-    """Plant a defect and run its drill. Raises ``MachineError`` unless the drill detects it."""
+    """Plant a defect and run its drill. Raises ``RackMachineError`` unless the drill detects it."""
     _print("defect", defect.description)
     _print("", f"on {defect.host}: {defect.command}")
     _plant(defect)
@@ -93,7 +93,7 @@ def _drill_defect(defect: LatentMisconfiguration) -> int:
     _drill([defect.drill])
     summaries = (stored_summary(file.parent) for file in {*drills.glob("*/summary.json")} - earlier)
     if not any(defect.is_detected_by(summary.invariants) for summary in summaries):
-        raise MachineError(
+        raise RackMachineError(
             f"the drill did not report a failure of {defect.invariant} for {defect.culprit}",
             "see its output above",
         )
@@ -107,9 +107,11 @@ def _plant(defect: LatentMisconfiguration) -> None:
     try:
         result = ssh.run(rack.home_directory(), machine.address, script, rack.slowness * PLANT_S)
     except subprocess.TimeoutExpired as error:
-        raise MachineError(f"planting the defect on {defect.host} timed out") from error
+        raise RackMachineError(f"planting the defect on {defect.host} timed out") from error
     if result.returncode != 0:
-        raise MachineError(f"could not plant the defect on {defect.host}: {result.stderr.strip()}")
+        raise RackMachineError(
+            f"could not plant the defect on {defect.host}: {result.stderr.strip()}"
+        )
 
 
 def _print(label: str, text: str) -> None:

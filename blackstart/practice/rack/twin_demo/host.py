@@ -14,13 +14,13 @@ from pathlib import Path
 
 from tenacity import Retrying, retry_if_exception_type, wait_fixed
 
-from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.emulator import QemuInstallation
 from blackstart.copies.twin.hardware import EMULATED_CPU
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError
 from blackstart.pace import paced
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.twin_demo.image import DemoDiskImage
 
 NAME = "demo"
@@ -47,14 +47,14 @@ class DemoHost:
         return [f"root@{target.address}:{target.port}", *files]
 
     def run(self, command: str) -> str:
-        """Run a command as root and return its output. Raises ``MachineError`` if it fails."""
+        """Run a command as root and return its output. Raises ``RackMachineError`` if it fails."""
         result = self.runner.run(NAME, command, timeout_s=COMMAND_S)
         if not result.ok:
-            raise MachineError(f"`{command}` failed on the demo host: {result.stderr.strip()}")
+            raise RackMachineError(f"`{command}` failed on the demo host: {result.stderr.strip()}")
         return result.stdout
 
     def wait_until_booted(self, interval_s: float = 2.0) -> None:
-        """Wait until systemd has started everything. Raises ``MachineError``."""
+        """Wait until systemd has started everything. Raises ``RackMachineError``."""
         deadline = time.monotonic() + BOOT_S
         # QEMU retries an early connection with growing pauses, so wait until sshd has started.
         assert self.process.stdout is not None
@@ -72,11 +72,11 @@ class DemoHost:
         except DriverError as error:
             self.process.kill()
             reason = self.process.communicate()[1].decode(errors="replace").strip() or error
-            raise MachineError(f"the demo host did not boot: {reason}") from None
+            raise RackMachineError(f"the demo host did not boot: {reason}") from None
 
 
 @contextmanager
-def running_demo_host(image: DemoDiskImage, emulator: QemuBuild) -> Iterator[DemoHost]:
+def running_demo_host(image: DemoDiskImage, emulator: QemuInstallation) -> Iterator[DemoHost]:
     """Start the host without waiting for it. Its writes are discarded when it ends."""
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

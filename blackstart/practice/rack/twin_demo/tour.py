@@ -15,7 +15,7 @@ from typing import Any
 from blackstart.copies.twin import debian, emulator
 from blackstart.practice.rack import host as computer
 from blackstart.practice.rack.directories import cache
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import image
 from blackstart.practice.rack.twin_demo.host import DemoHost, running_demo_host
@@ -27,7 +27,7 @@ SERVICE = "photos.service"
 CAUSE = "directory: parameter not set"
 
 
-def prepare(phases: PhaseProgressDisplay) -> tuple[image.DemoDiskImage, emulator.QemuBuild]:
+def prepare(phases: PhaseProgressDisplay) -> tuple[image.DemoDiskImage, emulator.QemuInstallation]:
     """Return the demo's disk and a QEMU. Building the disk runs this command again through sudo."""
     computer.adopt_caller_environment()  # under sudo, the cache is still the caller's
     disk = image.image_location_in_cache(cache())
@@ -49,7 +49,7 @@ def prepare(phases: PhaseProgressDisplay) -> tuple[image.DemoDiskImage, emulator
 
 
 def run(phases: PhaseProgressDisplay) -> None:
-    """Run the demo. Raises ``MachineError`` unless the twin reports the broken service."""
+    """Run the demo. Raises ``RackMachineError`` unless the twin reports the broken service."""
     with running_demo_host(*prepare(phases)) as host:
         with phases.phase("boot", "booting the demo host, a Debian server with a photo service"):
             host.wait_until_booted()
@@ -71,14 +71,14 @@ def run(phases: PhaseProgressDisplay) -> None:
 
 
 def require_detection(findings: Iterable[Mapping[str, Any]]) -> None:
-    """Raise ``MachineError`` unless a twin's finding names the broken service and the cause."""
+    """Raise ``RackMachineError`` unless a twin's finding names the broken service and the cause."""
     problems = (
         it["problem"]
         for it in findings
         if it["verdict"] == "fail" and it["check"].startswith("twin_")
     )
     if not any(SERVICE in it and CAUSE in it for it in problems):
-        raise MachineError(
+        raise RackMachineError(
             f"the twin (a test boot of a disk copy) did not report why {SERVICE} fails",
             "see its output above",
         )
@@ -96,6 +96,8 @@ def _verify_with_twin(host: DemoHost, phases: PhaseProgressDisplay) -> dict[str,
         # In a directory of its own, so that the user's checks and records are not involved.
         subprocess.run([*command, f"--json={output}"], cwd=scratch, env=environment, check=False)
         if not output.exists():
-            raise MachineError("the check of the demo host gave no result", "see its output above")
+            raise RackMachineError(
+                "the check of the demo host gave no result", "see its output above"
+            )
         document: dict[str, Any] = json.loads(output.read_text())
         return document

@@ -43,7 +43,7 @@ def boot(job, report):
             RemoteDiskReader(twin_host.LocalStreams(), [str(image)]), host.disks, 1 << 30
         )
 
-    def follow(self, kind, newer=None, original=trial.TwinTrial.follow):
+    def follow(self, kind, newer=None, original=trial.TwinBootTest.follow):
         record = {"host": job.name, "worker": os.getppid(), "process": os.getpid()}
         with (directory / "started").open("a") as file:
             print(json.dumps(record | {"qemu": self.machine.process.pid}), file=file)
@@ -52,14 +52,14 @@ def boot(job, report):
             threading.Event().wait()
         return original(self, kind, newer)
 
-    qemu = emulator.QemuBuild((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
+    qemu = emulator.QemuInstallation((shutil.which("qemu-system-x86_64"),), emulator.OLDEST)
     emulator.find = lambda *_: qemu
     judge.DEAD_END_S = 0.5
     HostStateReader.read_baseline = HostStateReader.read = lambda *_, **__: snapshot()
     LiveHostFacts.read = lambda *_: LiveHostFacts()
     trial.describe = describe
     trial.TwinVm = lambda plan, cache: TwinVm(replace(plan, memory_mib=64), cache)
-    trial.TwinTrial._sync = lambda _: None
-    trial.TwinTrial._open_disks = open_disks
-    trial.TwinTrial.follow = follow
+    trial.TwinBootTest._sync = lambda _: None
+    trial.TwinBootTest._open_disks = open_disks
+    trial.TwinBootTest.follow = follow
     return real_boot(job, report)

@@ -12,7 +12,7 @@ from blackstart.cli.twins import local, progress, trials
 from blackstart.cli.twins.options import TwinOptions, take_twin_options
 from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.copies.twin.loss import SLOW, UNITS, TwinRegression
-from blackstart.copies.twin.trial import READING, TwinTrial
+from blackstart.copies.twin.trial import READING, TwinBootTest
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.census import (
@@ -39,7 +39,7 @@ def home(tmp_path, monkeypatch):
         made.during_checks = lambda results: results
         patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
         patch.setattr(run, "run_checks", run_checks)
-        patch.setattr(TwinTrial, "_run", lambda trial: made.twin(trial))  # noqa: PLW0108
+        patch.setattr(TwinBootTest, "_run", lambda trial: made.twin(trial))  # noqa: PLW0108
         patch.setattr(progress, "REDRAW_S", 0.01)
         yield made
 

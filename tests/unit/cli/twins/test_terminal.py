@@ -17,7 +17,7 @@ import fcntl, sys, termios, time
 from pathlib import Path
 from blackstart.cli.verify_twin import TwinOptions, boot_twins
 from blackstart.model.site.inventory import Inventory
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.ui.progress import showing_progress
 
 def twin(trial):
@@ -32,7 +32,7 @@ def checks():
     return inventory
 
 fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-TwinTrial._run = twin
+TwinBootTest._run = twin
 nodes = {"nas": {"address": "127.0.0.8"}}
 inventory = Inventory.model_validate({"site": "home", "domain": "lan", "nodes": nodes})
 try:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from blackstart.copies.rehearsal.model import Capacity, RehearsalPlan, RestorePoint
+from blackstart.copies.rehearsal.model import HostRestoreCapacity, RehearsalPlan, RestorePoint
 from blackstart.copies.rehearsal.planner import (
     boot_order,
     capacity_errors,
@@ -43,12 +43,14 @@ def point(guest: str, **changes: Any) -> RestorePoint:
     return made.model_copy(update=changes)
 
 
-def room(host: str, memory: int = 64, **stores: int) -> Capacity:
+def room(host: str, memory: int = 64, **stores: int) -> HostRestoreCapacity:
     free = {name: size * GIB for name, size in (stores or {"local": 900}).items()}
-    return Capacity(host=host, memory=memory * GIB, stores={"images": free, "rootdir": free})
+    return HostRestoreCapacity(
+        host=host, memory=memory * GIB, stores={"images": free, "rootdir": free}
+    )
 
 
-def planned(*rooms: Capacity, points: tuple[RestorePoint, ...] = ()) -> RehearsalPlan:
+def planned(*rooms: HostRestoreCapacity, points: tuple[RestorePoint, ...] = ()) -> RehearsalPlan:
     graph = graph_sites.graph(graph_sites.inputs(4, 2))
     return plan(points or tuple(map(point, GUESTS)), graph, rooms, count(9000))
 
@@ -140,14 +142,14 @@ class TestRefusals:
             ),
             (
                 point("maas"),
-                Capacity(host="pve1", memory=64 * GIB, stores={}),
+                HostRestoreCapacity(host="pve1", memory=64 * GIB, stores={}),
                 "no active storage .* images",
             ),
             (point("maas"), room("pve1", memory=-3), "only 0.0 GiB .* on pve1"),
         ],
     )
     def test_restore_plan_refuses_a_guest_that_fits_on_no_host_and_suggests_a_fix(
-        self, given: RestorePoint, where: Capacity, why: str
+        self, given: RestorePoint, where: HostRestoreCapacity, why: str
     ) -> None:
         made = planned(where, points=(given,))
         assert made.turns == ()

@@ -13,7 +13,7 @@ from rich.console import Console
 
 from blackstart.copies.rehearsal import undo as copy_undo
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
-from blackstart.copies.rehearsal.copy_shell import NotOurs, RestoredGuestShell
+from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell, UnmarkedGuestError
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.copies.rehearsal.report import GuestUpgradeOutcome, show_outcomes
@@ -21,7 +21,7 @@ from blackstart.copies.rehearsal.upgrade_model import RestoredGuestUpgradeResult
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.model.results.verdict import Verdict
 from blackstart.practice.simulation.world import SimulatedSiteState
-from blackstart.predict.upgrades.file_transfer import FileBundle
+from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.installed import InstalledPackages, removed_manual_packages
 from blackstart.predict.upgrades.job_log import UpgradeLogSummary, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
@@ -58,7 +58,7 @@ def test_upgrade_trial_runs_no_command_in_a_guest_that_is_not_marked_as_a_test_c
         lambda: inside.start_reboot(1),
         inside.poll_reboot_output,
     ):
-        with pytest.raises(NotOurs):
+        with pytest.raises(UnmarkedGuestError):
             act()
     site = replace(site_of(SimulatedSiteState(shared_site())), runner=HERE)
     asked = RestoredGuestMonitor(
@@ -73,7 +73,7 @@ def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corrup
     host: Path, damaged: bool
 ) -> None:
     files = {"a.deb": bytes(range(256)), "b.deb": b"b", "c.deb": b"c" * 243}
-    parcel, inside = FileBundle(), RestoredGuestShell(HERE, "a1", CONTAINER, MARK)
+    parcel, inside = FileTransferArchive(), RestoredGuestShell(HERE, "a1", CONTAINER, MARK)
     for name, content in files.items():
         parcel.add(name, io.BytesIO(content))
     parcel.add_job_and_digests(SHELL("verify", DAMAGED=90))

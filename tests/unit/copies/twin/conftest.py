@@ -11,4 +11,4 @@ def qemu():
     path = shutil.which("qemu-system-x86_64")
     if path is None:
         pytest.skip("needs qemu-system-x86_64")
-    return emulator.QemuBuild((path,), emulator.OLDEST)
+    return emulator.QemuInstallation((path,), emulator.OLDEST)

@@ -27,7 +27,7 @@ def test_missing_qemu_or_ovmf_raises_unproven_with_the_install_command(find, nee
 
 
 def test_old_qemu_is_used_with_advice_to_install_mmdebstrap_when_mmdebstrap_is_missing(monkeypatch):
-    old, messages = emulator.QemuBuild(("qemu",), (7, 2)), []
+    old, messages = emulator.QemuInstallation(("qemu",), (7, 2)), []
     monkeypatch.setattr("shutil.which", lambda name, **_: name if "qemu" in name else None)
     monkeypatch.setattr(emulator, "_examine", lambda *_: old)
     assert emulator.find(messages.append) == old

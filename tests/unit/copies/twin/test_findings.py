@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.copies.twin.findings import FindingFactory, describe, evidence_of, summary
+from blackstart.copies.twin.findings import TwinFindingFactory, describe, evidence_of, summary
 from blackstart.copies.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -190,5 +190,5 @@ def test_finding_of_a_twin_names_the_date_on_which_its_tolerance_expired():
 
 def test_modified_twin_passes_only_its_own_checks_that_were_compared_without_a_loss():
     claims = dict.fromkeys((UNITS, PORTS, GUESTS), "claim")
-    report = FindingFactory(trial(FAILED, compared={BOOTS, UNITS, PORTS}), claims)
+    report = TwinFindingFactory(trial(FAILED, compared={BOOTS, UNITS, PORTS}), claims)
     assert [(found.check, found.verdict) for found in report.passes()] == [(PORTS, "pass")]

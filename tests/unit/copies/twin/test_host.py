@@ -92,7 +92,7 @@ def test_host_parser_extracts_disks_nics_dhcp_lease_and_login_from_the_script_ou
     assert (disk.boot_rank, disk.raid_superblocks) == (1, (4104 * 512,))
     assert (nic.driver, nic.pci) == ("r8169", (3, 0, 0))
     assert (segment.lease, segment.router) == (ip_interface("192.0.2.10/24"), "192.0.2.1")
-    assert described.login == host.SshEndpoints("192.0.2.77", "192.0.2.10", 2222)
+    assert described.login == host.SshConnectionAddresses("192.0.2.77", "192.0.2.10", 2222)
     assert described.efi is None
 
 

@@ -15,7 +15,7 @@ from blackstart.copies.twin.judge import (
     LOADER_SILENCE_S,
     STALLED_S,
     STILL_STARTING,
-    ApplianceObservation,
+    NoLoginTwinObservation,
     OmittedVmDevices,
     PreLoginObservation,
 )
@@ -45,7 +45,7 @@ def host(**seen):
 
 def guest(omitted=(), **seen):
     return judge.classify_appliance(
-        ApplianceObservation(**seen), OmittedVmDevices(**dict.fromkeys(omitted, True))
+        NoLoginTwinObservation(**seen), OmittedVmDevices(**dict.fromkeys(omitted, True))
     )
 
 

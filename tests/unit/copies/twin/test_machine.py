@@ -155,7 +155,7 @@ def test_polling_a_twin_raises_unproven_when_its_qemu_has_died(qemu, image):
 KILLED = """
 import sys, time
 from pathlib import Path
-from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.emulator import QemuInstallation
 from blackstart.copies.twin.machine import TwinVm
 from tests.support.copies import twin_host
 from tests.unit.copies.twin import test_machine
@@ -169,7 +169,8 @@ streams = twin_host.LocalStreams()
 with twin_host.cache_of(Path(sys.argv[2]), streams) as cache:
     twin_host.read(cache, 0, 512)
     reach("reading")
-    machine = TwinVm(twin_host.plan(QemuBuild((sys.argv[3],), (0, 0)), twin_host.host()), cache)
+    qemu = QemuInstallation((sys.argv[3],), (0, 0))
+    machine = TwinVm(twin_host.plan(qemu, twin_host.host()), cache)
     execute = machine.execute
     machine.execute = lambda *a, **k: reach("starting", machine.process.pid) or execute(*a, **k)
     with machine:

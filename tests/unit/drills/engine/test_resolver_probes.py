@@ -8,11 +8,11 @@ import pytest
 
 from blackstart.drills.engine import resolver_probes
 from blackstart.drills.engine.resolver_probes import DnsOutageTimer, find_resolvers
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.time import SystemClock
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.probes.base import NotAsked
+from blackstart.observe.probes.base import ProbeRequestSkippedError
 from blackstart.observe.probes.dns import DnsResolverProbe
 from tests.support.servers.loopback import LOOPBACK, DnsServer
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, two_nodes, with_pihole
@@ -51,7 +51,7 @@ async def start_probes(monkeypatch, server, *, twin=False):
         twin=twin,
         simulated=False,
         clock=SystemClock(),
-        names=DnsResolver(port=server.port, timeout_s=0.2),
+        names=DnsQueryClient(port=server.port, timeout_s=0.2),
         circumstances=SimpleNamespace(describe_local_machine=lambda: unknown_fact("ip", "none")),
     )
     probes = DnsOutageTimer(site, {"a2": state(name_servers=(LOOPBACK,))})
@@ -105,5 +105,5 @@ async def test_refused_query_is_not_repeated_at_once():
         server.rcode = dns.rcode.REFUSED
         probe = DnsResolverProbe("dns", "dns", LOOPBACK, "a1.lab.test", 30, server.port)
         assert not (await probe.probe_once()).ok
-        with pytest.raises(NotAsked):
+        with pytest.raises(ProbeRequestSkippedError):
             await probe.probe_once()

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from blackstart.drills.safety.drill_cache import MIN_DRILLS, DrillCache
+from blackstart.drills.safety.drill_cache import MIN_DRILLS, PerDrillResultCache
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def read(directories):
         opened.append(directory)
         return int((directory / "journal.jsonl").read_text())
 
-    return list(DrillCache("numbers", int, compute).read(directories).values()), opened
+    return list(PerDrillResultCache("numbers", int, compute).read(directories).values()), opened
 
 
 def test_unchanged_drills_are_read_once(drills):

@@ -11,7 +11,7 @@ import pytest
 
 from blackstart.drills.engine.undeclared import BOUND_S, wait_for_undeclared
 from blackstart.drivers.base import CommandResult
-from blackstart.drivers.hypervisor import DriverContext
+from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import InventoryError, Unreachable
 from blackstart.loader.inventory import parse
@@ -52,7 +52,7 @@ def lab(**changes):
 def census_of(monkeypatch, runner, inventory, *kinds):
     contents = HostWorkloads(seen(kinds), seen(()), None)
     monkeypatch.setattr(collecting, "read_contents", lambda *_, **__: contents)
-    wires = DriverContext(inventory, runner, None, None, ExitStack())
+    wires = DriverDependencies(inventory, runner, None, None, ExitStack())
     return collecting.take_census(wires, containers=False)
 
 
@@ -94,7 +94,9 @@ def test_unreadable_mounts_of_a_guest_are_reported_as_missing_data_on_its_node(m
 
     web = {"vmid": 100, "kind": "qemu", "node": "kvm1", "address": "192.0.2.31", "mac": MAC}
     monkeypatch.setattr(collecting, "read_contents", read)
-    wires = DriverContext(lab(guests={"web": {**web, "ssh": True}}), None, None, None, ExitStack())
+    wires = DriverDependencies(
+        lab(guests={"web": {**web, "ssh": True}}), None, None, None, ExitStack()
+    )
     census = collecting.take_census(wires, containers=False)
     assert [it.name for it in census.gaps_on("kvm1")] == ["mounts of web"]
     assert census.gaps_on("nas") == census.gaps_of("kvm1") == ()

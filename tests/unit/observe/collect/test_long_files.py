@@ -9,7 +9,11 @@ import pytest
 
 from blackstart.drivers.sections import build_script
 from blackstart.observe.collect.host.files import MOST_ROWS, SHELL_ROWS, files_section
-from blackstart.observe.collect.host.subject import HostFactTopic, IncompleteFile, read_files
+from blackstart.observe.collect.host.subject import (
+    HostFactTopic,
+    IncompleteFileTransferError,
+    read_files,
+)
 from tests.support.hosts.local_runner import tool
 
 KEPT = (
@@ -54,5 +58,5 @@ def test_awk_prints_what_the_shell_prints(tmp_path, shell, awk, length):
 def test_a_failure_of_awk_is_not_taken_for_the_end_of_the_file(tmp_path):
     path = tmp_path / "server.conf"
     path.write_text("\n" * SHELL_ROWS + "listen 192.0.2.1\n")
-    with pytest.raises(IncompleteFile, match="awk failed"):
+    with pytest.raises(IncompleteFileTransferError, match="awk failed"):
         read_files(printed(path, awk="false").decode().splitlines())

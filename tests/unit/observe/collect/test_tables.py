@@ -11,7 +11,7 @@ from blackstart.model.hosts.boot import FstabLine
 from blackstart.observe.collect.host.ifupdown import MAIN, read_interfaces
 from blackstart.observe.collect.host.mounts import read_crypttab, read_fstab, read_mounted
 from blackstart.observe.collect.host.names import read_hosts, read_resolvers
-from blackstart.observe.collect.host.subject import IncompleteFile, Rows, read_files
+from blackstart.observe.collect.host.subject import IncompleteFileTransferError, Rows, read_files
 
 NASTY = Path(__file__).parent / "fstab-nasty.txt"
 
@@ -152,7 +152,7 @@ def test_a_file_that_is_not_sourced_does_not_count() -> None:
     ],
 )
 def test_half_a_file_is_no_file(lines: list[str]) -> None:
-    with pytest.raises(IncompleteFile):
+    with pytest.raises(IncompleteFileTransferError):
         read_files(lines)
 
 

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from blackstart.cli import discover as command
 from blackstart.drivers.libvirt.domains import survey_domains
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.loader.inventory import parse
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster, DiscoveredNode
 from blackstart.model.values.observed import Observed
@@ -66,7 +66,7 @@ def test_discover_declares_an_agentless_vm_whose_address_is_in_the_arp_table(mon
 
 def test_discover_proposes_a_dns_section_for_a_resolver_in_an_agentless_vm(monkeypatch):
     answers = {(ADDRESS, "pve1.lab.test", "A"): Observed(source="dns", value=(NODE,))}
-    monkeypatch.setattr(DnsResolver, "ask", lambda _, *query: answers[query])
+    monkeypatch.setattr(DnsQueryClient, "ask", lambda _, *query: answers[query])
     hosts = node_with_vm(arp_table=f"{ADDRESS} {MAC}", resolver=ADDRESS)
     written = discover(monkeypatch, hosts).stdout
     assert parse(written, "written").dns is None

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.cli import discover_hosts
-from blackstart.drivers.names import DnsResolver
+from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import parse
@@ -80,7 +80,7 @@ def test_discover_writes_an_inventory_for_a_nas_a_docker_host_and_a_dns_server(
         assert (server, kind) == (THREE, "A")
         return Observed(source="dns", value=(known[name],) if name in known else ())
 
-    monkeypatch.setattr(DnsResolver, "ask", ask)
+    monkeypatch.setattr(DnsQueryClient, "ask", ask)
     with site(tmp_path, {ONE: nas, TWO: docker, THREE: pihole}) as home:
         done = home.all()
     found = written(done)
@@ -149,7 +149,7 @@ def test_unresponsive_dns_server_is_not_declared(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     silent = Observed[tuple[str, ...]](source="dns", error="timeout")
-    monkeypatch.setattr(DnsResolver, "ask", lambda *_: silent)
+    monkeypatch.setattr(DnsQueryClient, "ask", lambda *_: silent)
     with site(tmp_path, {ONE: plain("a", ONE, listeners="00000000:0035")}) as home:
         done = home.all()
         (tmp_path / "host0" / "said" / "files").write_text("file /etc/resolv.conf\n1:search a..b|")

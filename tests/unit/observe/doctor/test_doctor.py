@@ -328,7 +328,7 @@ class TestDhcp:
         def refuse(_: object) -> None:
             raise OSError(code, os.strerror(code))
 
-        monkeypatch.setattr(run.DhcpEndpoints, "open", refuse)
+        monkeypatch.setattr(run.DhcpSocketAddresses, "open", refuse)
         found = only(run.check_dhcp_interface("lo", networks))
         assert (found.state, found.fix.startswith(fix)) == (ConnectivityState.WRONG, True)
 
@@ -341,7 +341,7 @@ class TestDhcp:
             def close(self) -> None:
                 closed.append(True)
 
-        monkeypatch.setattr(run.DhcpEndpoints, "open", lambda _: Open())
+        monkeypatch.setattr(run.DhcpSocketAddresses, "open", lambda _: Open())
         assert only(run.check_dhcp_interface("lo", networks)).state is ConnectivityState.REACHED
         assert closed == [True]
 

@@ -13,7 +13,7 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate import agent, remote
 from blackstart.observe.hoststate.agent.databases import _read_mysql_files
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
 from blackstart.observe.hoststate.agent.listeners import _zone_records
 from blackstart.observe.hoststate.agent.mounts import resolve
@@ -280,4 +280,4 @@ def test_smb_nfs_and_mqtt_probes_tell_an_accepted_connection_from_a_denied_one(
 )
 def test_agent_skips_a_non_root_mount_whose_disk_may_be_spun_down(line, reason):
     (mount,) = parse_mountinfo([f"2 1 {line}"])
-    assert DiskIndex({}, ["8:17"]).reason_to_spare(mount) == reason
+    assert FilesystemDeviceIndex({}, ["8:17"]).reason_to_spare(mount) == reason

@@ -10,9 +10,9 @@ from blackstart.observe.hoststate.agent.web import describe_page
 from blackstart.observe.hoststate.compare import compare, without_variation
 from blackstart.observe.hoststate.logs import messages
 from blackstart.observe.hoststate.model import (
-    DaemonResource,
     HostState,
     MountedFilesystemState,
+    ResourceServedByDaemon,
     RunningContainer,
 )
 from tests.support.states.comparison_context import SITE, TODAY
@@ -66,7 +66,11 @@ LOSSES = {
     "answered 200, and now 502": (page(), page(502)),
     "error message in place of its content": (page(size=4000), page(size=90, shows_error=True)),
     "forward zone lab. of Unbound is missing": (
-        {"daemons": {"the forward zone lab. of Unbound": DaemonResource(owner="unbound.service")}},
+        {
+            "daemons": {
+                "the forward zone lab. of Unbound": ResourceServedByDaemon(owner="unbound.service")
+            }
+        },
         {"daemons": {}},
     ),
     "dash names api by the address 172.17.0.5": (linked("172.17.0.5"), linked("172.17.0.3")),

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent import crontabs, deferred
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import ScheduledJobFiles
 from tests.support.states.host_states import state
@@ -45,7 +45,7 @@ def write(path, text=JOB, mode=0o644):
 
 
 def read():
-    found = deferred._read({}, DiskIndex({}, []))
+    found = deferred._read({}, FilesystemDeviceIndex({}, []))
     return state(jobs={name: ScheduledJobFiles(**it) for name, it in found.items()})
 
 

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent.daemons import _read_haproxy, _read_unbo
 from blackstart.observe.hoststate.agent.databases import _read_redis
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.model import DaemonResource, OsVersion
+from blackstart.observe.hoststate.model import OsVersion, ResourceServedByDaemon
 from tests.support.states.host_states import state
 
 STATISTICS = b"# pxname,svname,status\nweb,a,UP\nweb,BACKEND,UP\nredis,BACKEND,DOWN\n\n"
@@ -120,7 +120,9 @@ def test_program_from_a_login_session_that_is_gone_after_a_reboot_is_only_a_warn
 def test_object_that_a_daemon_no_longer_lists_is_reported_as_down_if_a_backend_else_as_missing(
     is_backend, text
 ):
-    before = state(daemons={"web": DaemonResource(owner="a.service", is_backend=is_backend)})
+    before = state(
+        daemons={"web": ResourceServedByDaemon(owner="a.service", is_backend=is_backend)}
+    )
     assert text in compare(before, state(daemons={})).lost[0].text
 
 

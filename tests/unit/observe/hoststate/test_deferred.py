@@ -5,7 +5,7 @@ import pytest
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.linux.systemd import parse_properties
 from blackstart.observe.hoststate.agent import crontabs, deferred
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.model import (
@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.subjects.units import _HostTime, _parse_unit
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import case, lost, table, warning
 
-AWAKE = DiskIndex({}, [])
+AWAKE = FilesystemDeviceIndex({}, [])
 
 
 def job_of(text):

@@ -8,7 +8,7 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate.agent import data
 from blackstart.observe.hoststate.agent.directories import _linked_paths, used_paths, volume_paths
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import ServiceDirectoryState
@@ -26,7 +26,7 @@ def read(tmp_path, monkeypatch):
         "blackstart.observe.hoststate.agent.directories._is_scratch", lambda *_: False
     )
     request = {"paths": {}, "exclude_paths": []}
-    services = SimpleNamespace(request=request, disks=DiskIndex({}, []), timeout_s=60)
+    services = SimpleNamespace(request=request, disks=FilesystemDeviceIndex({}, []), timeout_s=60)
 
     def read_state():
         found = data.read_directories(services)

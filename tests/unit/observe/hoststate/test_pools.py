@@ -8,7 +8,7 @@ from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.agent import pools
-from blackstart.observe.hoststate.agent.disks import DiskIndex, is_asleep
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, is_asleep
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import SystemdState, SystemdUnit
 from blackstart.observe.hoststate.subject import HostScriptOutput
@@ -51,7 +51,7 @@ def sysfs(tmp_path, monkeypatch):
 
 
 def spared(asleep, root=""):
-    disks = DiskIndex({}, [asleep], pools.read_pools(MOUNTS), root)
+    disks = FilesystemDeviceIndex({}, [asleep], pools.read_pools(MOUNTS), root)
     return [mount.path for mount in MOUNTS if disks.reason_to_spare(mount)]
 
 

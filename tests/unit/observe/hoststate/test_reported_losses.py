@@ -8,7 +8,7 @@ import pytest
 from blackstart.copies.rehearsal.backup_losses import RestoredStateEvaluator
 from blackstart.copies.twin import comparison as twin_comparison
 from blackstart.copies.twin.change import model as change
-from blackstart.copies.twin.findings import FindingFactory
+from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
 from blackstart.model.results.finding import FindingOrigin
@@ -52,8 +52,8 @@ def findings_of_verify(after):
         next(loss_findings(result, good, NOW, is_awaited=True)),
         next(upgrade_comparison.comparison_findings(result, (), "")),
         results(loss)[0],
-        FindingFactory(trial(), UPGRADE_CLAIMS).of_loss(replace(loss, check=UPGRADE_KEEPS)),
-        FindingFactory(trial(), change.CLAIMS).of_loss(replace(loss, check=change.KEEPS)),
+        TwinFindingFactory(trial(), UPGRADE_CLAIMS).of_loss(replace(loss, check=UPGRADE_KEEPS)),
+        TwinFindingFactory(trial(), change.CLAIMS).of_loss(replace(loss, check=change.KEEPS)),
     ]
 
 

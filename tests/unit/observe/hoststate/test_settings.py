@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate.agent import settings
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 FOLDERS = """<configuration>
@@ -19,7 +19,7 @@ def configured(home, file, text, *arguments):
     (home / file).write_text(text)
     process = HostProcess(1, 0, "example", "example@user.service", "")
     vars(process).update(arguments=["example", *arguments], environment={"HOME": str(home)})
-    return settings.configured_paths(process, DiskIndex({}, ["250:1"]))
+    return settings.configured_paths(process, FilesystemDeviceIndex({}, ["250:1"]))
 
 
 @pytest.fixture(autouse=True)

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.observe.hoststate.agent import sockets
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import InstalledPackageState, UnixSocket
@@ -29,7 +29,7 @@ def test_listening_socket_is_read_with_its_service_and_mode(monkeypatch):
         server.listen()
         owners = {"api.service": [HostProcess(os.getpid(), 0, "api", "api.service", "")]}
         services = SimpleNamespace(
-            owners=owners, disks=DiskIndex({}, []), timeout_s=30, failures={}
+            owners=owners, disks=FilesystemDeviceIndex({}, []), timeout_s=30, failures={}
         )
         Path(path).chmod(0o666)
         assert sockets.read_sockets(services)[path] == {

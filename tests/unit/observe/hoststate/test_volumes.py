@@ -27,7 +27,7 @@ print(json.dumps(data.read_directories(types.SimpleNamespace(
     owners={"container player": [processes.HostProcess(pid, 1, "cat", "", "id")]},
     container_of=lambda _: {"volumes": volumes},
     configured={},
-    disks=disks.DiskIndex({}, []),
+    disks=disks.FilesystemDeviceIndex({}, []),
     request={"paths": {"container player": earlier}, "exclude_paths": []},
     timeout_s=timeout_s,
 ))))

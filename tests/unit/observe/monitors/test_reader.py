@@ -6,7 +6,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.errors import InventoryError
-from blackstart.observe.monitors.client import MonitorClient, Refused
+from blackstart.observe.monitors.client import MonitorClient, MonitorRequestRefusedError
 from blackstart.observe.monitors.model import MonitoringServer
 from blackstart.observe.monitors.probe.main import schedule
 from blackstart.observe.monitors.reader import MonitorReader
@@ -89,7 +89,7 @@ def test_suggested_entry_is_valid(kind, report):
     client = MonitorClient(
         MonitoringServer(kind=kind, machine="mon"), inventory_with().compare, lambda _: report
     )
-    with pytest.raises(Refused) as refusal:
+    with pytest.raises(MonitorRequestRefusedError) as refusal:
         client.get({"": "/metrics"})
     entry = YAML(typ="safe").load(mask(refusal.value.fix).removeprefix("add to the inventory: "))
     assert inventory_with(**entry).monitors.servers[kind].host == "mon"

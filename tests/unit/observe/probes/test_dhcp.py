@@ -9,7 +9,7 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from blackstart.drivers.dhcp.client import DhcpEndpoints, DhcpMessageType
+from blackstart.drivers.dhcp.client import DhcpMessageType, DhcpSocketAddresses
 from blackstart.errors import ProbeBroken
 from blackstart.observe.probes import dhcp
 from blackstart.observe.probes.base import ProbeResult
@@ -24,7 +24,7 @@ def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dhcp, "OFFER_S", 0.2)
 
 
-def probe(wire: DhcpEndpoints) -> DhcpProbe:
+def probe(wire: DhcpSocketAddresses) -> DhcpProbe:
     return DhcpProbe("dhcp maas", "dhcp/maas", wire, SERVER, 0.1)
 
 
@@ -61,16 +61,18 @@ async def test_missing_local_interface_raises_probe_broken() -> None:
     with pytest.raises(
         ProbeBroken, match=r"cannot send DHCP requests on no-such-card: .*No such device"
     ):
-        await probe(DhcpEndpoints("no-such-card")).probe_once()
-    await probe(DhcpEndpoints("no-such-card")).close()
+        await probe(DhcpSocketAddresses("no-such-card")).probe_once()
+    await probe(DhcpSocketAddresses("no-such-card")).close()
 
 
 def test_dhcp_probe_timeout_is_at_least_the_time_a_server_needs_to_offer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(dhcp, "OFFER_S", 8.0)
-    assert probe(DhcpEndpoints("lo")).timeout_s == 8.0
-    assert DhcpProbe("dhcp maas", "dhcp/maas", DhcpEndpoints("lo"), SERVER, 9.0).timeout_s == 9.0
+    assert probe(DhcpSocketAddresses("lo")).timeout_s == 8.0
+    assert (
+        DhcpProbe("dhcp maas", "dhcp/maas", DhcpSocketAddresses("lo"), SERVER, 9.0).timeout_s == 9.0
+    )
 
 
 REQUESTS_A_SECOND = """

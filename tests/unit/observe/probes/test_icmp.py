@@ -14,7 +14,7 @@ import pytest
 
 from blackstart.errors import ProbeBroken
 from blackstart.observe.probes import icmp
-from blackstart.observe.probes.base import NotAsked, ProbeResult
+from blackstart.observe.probes.base import ProbeRequestSkippedError, ProbeResult
 from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 
 NAMESPACE = ["unshare", "--net", "--map-root-user"]
@@ -147,6 +147,6 @@ async def test_full_send_buffer_skips_the_ping_instead_of_reporting_an_outage(
 
     sends_by(monkeypatch, Full)
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, IcmpEchoSocket())
-    with pytest.raises(NotAsked):
+    with pytest.raises(ProbeRequestSkippedError):
         await asking.probe_once()
     await asking.close()

@@ -20,7 +20,7 @@ from blackstart.model.outages.samples import (
     outages,
     why_samples_are_unreliable,
 )
-from blackstart.observe.probes.base import NotAsked, OnAnswer, ProbeResult
+from blackstart.observe.probes.base import OnAnswer, ProbeRequestSkippedError, ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.probes.tcp import TcpProbe
 from tests.support.common.timing import VirtualTime, until, watch
@@ -244,7 +244,7 @@ def test_request_that_could_not_be_sent_is_skipped_and_not_counted_as_an_outage(
 
     async def full_every_third_time() -> ProbeResult:
         if next(turns) % 3 == 0:
-            raise NotAsked("the buffer is full")
+            raise ProbeRequestSkippedError("the buffer is full")
         return ProbeResult(True)
 
     (series,) = watch([kind("crowded", full_every_third_time)], for_s=3.0).values()

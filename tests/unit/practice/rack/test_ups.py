@@ -15,7 +15,7 @@ from blackstart.model.outages.power_history import (
     mains_return_event,
 )
 from blackstart.practice.rack import ups
-from blackstart.practice.rack.errors import MachineError
+from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.ups import EmulatedPowerOutage, EmulatedUps
 from blackstart.practice.rack.ups_ports import MinimalNutServer
 from tests.support.rack.fake_machine import RecordedMachine
@@ -173,7 +173,7 @@ async def test_simulated_ups_powers_machines_back_on_after_an_outage_on_request_
     history = (mains_failure_event(), mains_return_event(while_stopping="pve"))
     device.start_outage(order(history, quiet_s=0, restore_after_s=3600 if asked else 0))
     await reaches(lambda: device.nut_variables()["ups.status"] == "OB")
-    with pytest.raises(MachineError, match="still playing"):
+    with pytest.raises(RackMachineError, match="still playing"):
         device.start_outage(order(history))
     bench.says("pve", "stopping")
     bench.machines["pve"].state = "Off"
@@ -194,7 +194,7 @@ async def test_simulated_ups_powers_machines_back_on_after_an_outage_on_request_
 
 async def test_ups_simulator_restores_mains_power_when_the_outage_script_times_out(bench, hurried):
     async def rearm(name):
-        raise MachineError(f"{name}: no answer")
+        raise RackMachineError(f"{name}: no answer")
 
     device = EmulatedUps(bench.machines, bench.consoles, rearm)
     device.start_outage(order(EARLY[::2], bound_s=0.01, restore_after_s=0))

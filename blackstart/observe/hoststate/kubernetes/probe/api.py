@@ -58,7 +58,7 @@ DISTRIBUTIONS = (
 )
 
 
-class Rejected(OSError):
+class KubernetesAuthError(OSError):
     """The API server does not accept the credentials for a request."""
 
 
@@ -137,7 +137,7 @@ class KubernetesApiConnection:
         message = response.reason
         with suppress(ValueError, LookupError):
             message = json.loads(body)["message"]
-        kind = Rejected if response.status in (401, 403) else OSError
+        kind = KubernetesAuthError if response.status in (401, 403) else OSError
         raise kind(f"the API server answered {response.status}: {message}")
 
     def get(self, path: str) -> Json:

@@ -13,8 +13,8 @@ from blackstart.observe.hoststate.kubernetes.probe.api import (
     Json,
     Kubeconfig,
     KubernetesApiConnection,
+    KubernetesAuthError,
     KubernetesDistribution,
-    Rejected,
 )
 from blackstart.observe.hoststate.kubernetes.probe.manifests import find_edits
 from blackstart.observe.hoststate.kubernetes.probe.node import (
@@ -71,7 +71,10 @@ def read(request: Json) -> Json:
                 ).read(with_risks=request["risks"])
         except PermissionError:
             return {"unavailable": "reading the kubeconfig requires root"}
-        except (Rejected, ssl.SSLError) as error:  # a worker may have unusable admin credentials
+        except (
+            KubernetesAuthError,
+            ssl.SSLError,
+        ) as error:  # a worker may have unusable admin credentials
             errors.append(str(error))
         except OSError as error:
             return {"failed": str(error)}
@@ -236,7 +239,7 @@ class _KubernetesClusterReader:
             return {}
         try:
             found = self.api.get("/api/v1/namespaces/{}/endpoints/{}".format(*names[0].split("/")))
-        except Rejected:
+        except KubernetesAuthError:
             return {}
         addresses = (own for part in found.get("subsets", ()) for own in part.get("addresses", ()))
         return {address.get("nodeName", ""): address["ip"] for address in addresses}

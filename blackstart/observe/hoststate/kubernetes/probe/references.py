@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from blackstart.observe.hoststate.kubernetes.probe.api import (
     Json,
     KubernetesApiConnection,
-    Rejected,
+    KubernetesAuthError,
 )
 from blackstart.observe.hoststate.kubernetes.probe.node import is_missing
 from blackstart.observe.hoststate.kubernetes.probe.services import full_name
@@ -62,7 +62,7 @@ class PodReferenceReader:
                 self._list_secrets(api, namespace, fieldSelector=f"metadata.name={name}")
             elif item := api.get(f"/api/v1/namespaces/{namespace}/{_RESOURCES[kind]}/{name}"):
                 self.by_kind[kind][full_name(item)] = item
-        except Rejected:
+        except KubernetesAuthError:
             self._forbidden_kinds.add(kind)
 
     def _list_secrets(self, api: KubernetesApiConnection, namespace: str, **query: object) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from .cluster import FakeK3sServerConfig, NotStarted, await_address
+from .cluster import FakeK3sServerConfig, K3sStartupError, await_address
 from .members import K3sMembershipTracker
 from .server import FakeK3sHttpsServer, K3sTokenAccounts
 
@@ -15,7 +15,7 @@ def main(path: str) -> int:
     configuration = FakeK3sServerConfig.read(Path(path))
     try:
         await_address(configuration)
-    except NotStarted as error:
+    except K3sStartupError as error:
         print(f'level=fatal msg="starting kubernetes: {error}"', file=sys.stderr)
         return 1
     members = K3sMembershipTracker(configuration)

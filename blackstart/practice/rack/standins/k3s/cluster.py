@@ -29,7 +29,7 @@ ELECTION_S = 5.0
 """etcd's election timeout under k3s: a leader that is silent for longer is replaced."""
 
 
-class NotStarted(Exception):
+class K3sStartupError(Exception):
     """Raised with k3s' own message when this server refuses to start."""
 
 
@@ -101,16 +101,16 @@ def has_local_address(address: str) -> bool:
 def await_address(configuration: FakeK3sServerConfig) -> None:
     """Wait until this machine has the address that the member list gives for it.
 
-    Raises ``NotStarted`` at once if it has a different address, and after ``ADDRESS_WAIT_S``
+    Raises ``K3sStartupError`` at once if it has a different address, and after ``ADDRESS_WAIT_S``
     seconds if it has none. Waiting is cheaper than having systemd restart Python every few seconds.
     """
     until = time.monotonic() + ADDRESS_WAIT_S
     while not has_local_address(configuration.address):
         current = _local_address_towards([*configuration.peers.values(), configuration.address])
         if current is not None:
-            raise NotStarted(_not_a_member_message(configuration, current))
+            raise K3sStartupError(_not_a_member_message(configuration, current))
         if time.monotonic() >= until:
-            raise NotStarted("no default routes found in /proc/net/route")
+            raise K3sStartupError("no default routes found in /proc/net/route")
         time.sleep(ADDRESS_POLL_S)
 
 

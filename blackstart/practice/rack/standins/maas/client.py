@@ -19,7 +19,7 @@ CALL_LIMIT_S = 90.0
 """A change of reservations is answered once dhcpd has started again."""
 
 
-class Refusal(Exception):
+class MaasRequestRefusedError(Exception):
     """MAAS or dhcpd refused a request; the message is the server's own."""
 
 
@@ -36,19 +36,20 @@ class MaasClient:
 
     @classmethod
     def of_administrator(cls, layout: MaasPaths, state: State) -> MaasClient:
-        """Create a client with the first administrator's key. Raises ``Refusal`` if
+        """Create a client with the first administrator's key. Raises ``MaasRequestRefusedError`` if
         there is none.
         """
         keys = [key for user in state["users"] if user["is_superuser"] for key in user["keys"]]
         if not keys:
-            raise Refusal("no administrator has a key")
+            raise MaasRequestRefusedError("no administrator has a key")
         trust = ssl.create_default_context(cafile=str(layout.ca_certificate_file))
         return cls(state["dhcp"]["server"], **keys[0], trust=trust)
 
     def call(self, method: str, path: str, form: dict[str, str] | None = None) -> Any:
         """Send a request, and return the response as JSON or text.
 
-        Raises ``Refusal`` for a status other than 2xx, ``OSError`` without a response.
+        Raises ``MaasRequestRefusedError`` for a status other than 2xx, ``OSError`` without a
+        response.
         """
         server = http.client.HTTPSConnection(
             self.address, self.port, timeout=CALL_LIMIT_S, context=self.trust
@@ -62,11 +63,11 @@ class MaasClient:
             answer = server.getresponse()
             text, kind = answer.read().decode(), answer.headers.get_content_type()
         except http.client.HTTPException as error:
-            raise Refusal(f"no answer of the API: {error!r}") from error
+            raise MaasRequestRefusedError(f"no answer of the API: {error!r}") from error
         finally:
             server.close()
         if answer.status >= 300:
-            raise Refusal(f"{answer.status} {text}")
+            raise MaasRequestRefusedError(f"{answer.status} {text}")
         return json.loads(text) if kind == "application/json" else text
 
     def _oauth_header(self) -> str:

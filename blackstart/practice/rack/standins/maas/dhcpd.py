@@ -12,7 +12,7 @@ from pathlib import Path
 
 from ..pve.files import write_atomically
 from . import omapi
-from .client import Refusal
+from .client import MaasRequestRefusedError
 from .store import FakeMaasDatabase, Record, State, by_id, find, select
 from .units import DHCPD, SystemdControlProtocol
 
@@ -177,7 +177,7 @@ class DhcpdController:
         with self._lock:
             try:
                 self._add_host(mac, address, port=dhcp["omapi_port"], secret=dhcp["omapi_secret"])
-            except (Refusal, OSError):
+            except (MaasRequestRefusedError, OSError):
                 self.sync_configuration(store)
             else:
                 write_atomically(self._path, self._render(store).encode(), ROOT_ONLY)

@@ -13,7 +13,7 @@ JSON = "application/json; charset=utf-8"
 ADMIN_ONLY = "This method is reserved for admin users."
 
 
-class Refused(Exception):
+class MaasHttpError(Exception):
     """An HTTP error response of the MAAS API."""
 
     def __init__(self, status: int, text: str, kind: str = TEXT) -> None:
@@ -23,39 +23,39 @@ class Refused(Exception):
         self.kind = kind
 
 
-class Invalid(Refused):
+class MaasValidationError(MaasHttpError):
     """The API error 400. ``errors`` has the messages by field, or under ``__all__`` if general."""
 
     def __init__(self, errors: dict[str, list[str]], kind: str = JSON) -> None:
         super().__init__(HTTPStatus.BAD_REQUEST, json.dumps(errors), kind)
 
 
-def invalid_field_error(field: str, text: str) -> Invalid:
+def invalid_field_error(field: str, text: str) -> MaasValidationError:
     """Build the 400 error for one invalid field."""
-    return Invalid({field: [text]})
+    return MaasValidationError({field: [text]})
 
 
-def unauthorized(text: str) -> Refused:
+def unauthorized(text: str) -> MaasHttpError:
     """Build the 401 error for wrong credentials."""
-    return Refused(HTTPStatus.UNAUTHORIZED, f"Authorization Error: {text}", HTML)
+    return MaasHttpError(HTTPStatus.UNAUTHORIZED, f"Authorization Error: {text}", HTML)
 
 
-def missing_credentials_error() -> Refused:
+def missing_credentials_error() -> MaasHttpError:
     """Build the 401 error for missing or unreadable credentials."""
-    return Refused(HTTPStatus.UNAUTHORIZED, "Forbidden", BARE_TEXT)
+    return MaasHttpError(HTTPStatus.UNAUTHORIZED, "Forbidden", BARE_TEXT)
 
 
-def forbidden(text: str = ADMIN_ONLY) -> Refused:
+def forbidden(text: str = ADMIN_ONLY) -> MaasHttpError:
     """Build a 403 error."""
-    return Refused(HTTPStatus.FORBIDDEN, text)
+    return MaasHttpError(HTTPStatus.FORBIDDEN, text)
 
 
-def not_found_error(kind: str) -> Refused:
+def not_found_error(kind: str) -> MaasHttpError:
     """Build the 404 error for an object that does not exist, or that the user may not see."""
-    return Refused(HTTPStatus.NOT_FOUND, f"No {kind} matches the given query.", BARE_TEXT)
+    return MaasHttpError(HTTPStatus.NOT_FOUND, f"No {kind} matches the given query.", BARE_TEXT)
 
 
-def unknown_operation_error(method: str, operation: str | None) -> Refused:
+def unknown_operation_error(method: str, operation: str | None) -> MaasHttpError:
     """Build the 400 error for an unknown operation on a known path."""
     text = f"Unrecognised signature: method={method} op={operation}"
-    return Refused(HTTPStatus.BAD_REQUEST, text)
+    return MaasHttpError(HTTPStatus.BAD_REQUEST, text)

@@ -48,7 +48,7 @@ class OAuthVerifier:
     def authenticate(self, header: str | None, state: State) -> MaasUser | None:
         """Return the user who signed a request, or ``None`` if it has no parsable credentials.
 
-        Raises ``Refused`` (401) for wrong credentials.
+        Raises ``MaasHttpError`` (401) for wrong credentials.
         """
         given = _parse_oauth_header(header or "")
         if any(name not in given for name in NEEDED) or not given["oauth_timestamp"].isdigit():
@@ -92,7 +92,10 @@ def _parse_oauth_header(header: str) -> dict[str, str]:
 
 
 def _find_key_owner(given: Mapping[str, str], state: State) -> tuple[Record, Record]:
-    """Return the user of the key and the key. Raises ``Refused`` when there is no such key."""
+    """Return the user of the key and the key.
+
+    Raises ``MaasHttpError`` when there is no such key.
+    """
     keys = [(user, key) for user in state["users"] for key in user["keys"]]
     ours = [pair for pair in keys if pair[1]["consumer"] == given["oauth_consumer_key"]]
     if not ours:

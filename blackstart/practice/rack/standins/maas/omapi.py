@@ -6,7 +6,7 @@ import subprocess
 import time
 from collections.abc import Sequence
 
-from .client import Refusal
+from .client import MaasRequestRefusedError
 
 OMSHELL = ("/usr/bin/omshell",)
 CALL_LIMIT_S = 30
@@ -22,8 +22,8 @@ def add_host(
 ) -> None:
     """Give a MAC an address by a dynamic entry, named after the MAC as MAAS names them.
 
-    The key is passed on standard input. Raises ``Refusal`` with omshell's message when dhcpd did
-    not make the entry, ``OSError`` when omshell cannot run.
+    The key is passed on standard input. Raises ``MaasRequestRefusedError`` with omshell's message
+    when dhcpd did not make the entry, ``OSError`` when omshell cannot run.
     """
     script = "\n".join(
         (
@@ -47,7 +47,7 @@ def add_host(
         said = _run_omshell(omshell, script)
     # The exit status is always 0.
     if _MADE not in said:
-        raise Refusal(f"dhcpd made no host entry: {_first_error(said)}")
+        raise MaasRequestRefusedError(f"dhcpd made no host entry: {_first_error(said)}")
 
 
 def _run_omshell(omshell: Sequence[str], script: str) -> str:
@@ -56,7 +56,7 @@ def _run_omshell(omshell: Sequence[str], script: str) -> str:
             omshell, input=script, capture_output=True, text=True, timeout=CALL_LIMIT_S, check=False
         )
     except subprocess.TimeoutExpired:
-        raise Refusal(f"omshell did not end within {CALL_LIMIT_S} s") from None
+        raise MaasRequestRefusedError(f"omshell did not end within {CALL_LIMIT_S} s") from None
     return done.stdout + done.stderr
 
 

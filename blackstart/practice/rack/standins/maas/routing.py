@@ -14,7 +14,7 @@ from .errors import (
     BARE_TEXT,
     HTML,
     JSON,
-    Refused,
+    MaasHttpError,
     forbidden,
     missing_credentials_error,
     unknown_operation_error,
@@ -46,7 +46,7 @@ class MaasApiRequest:
 
     @property
     def user(self) -> MaasUser:
-        """The calling user. Raises ``Refused`` without one."""
+        """The calling user. Raises ``MaasHttpError`` without one."""
         if self.who is None:
             raise missing_credentials_error()
         return self.who
@@ -89,7 +89,7 @@ class MaasRoute:
     for_anonymous: bool = False
 
     def require_permission(self, user: MaasUser | None) -> None:
-        """Raise ``Refused`` if the user is not allowed to call this endpoint."""
+        """Raise ``MaasHttpError`` if the user is not allowed to call this endpoint."""
         if self.admin and not (user and user.is_superuser):
             raise forbidden()
 
@@ -102,9 +102,7 @@ class MaasApiRouter:
         self._patterns = [(_path_pattern(endpoint.path), endpoint) for endpoint in endpoints]
 
     def match_path(self, path: str) -> tuple[list[MaasRoute], Mapping[str, str]]:
-        """Return the endpoints of a path, and its parameters. Raises ``Refused`` for an unknown
-        path.
-        """
+        """Return the endpoints of a path, and its parameters. Raises ``MaasHttpError``."""
         found, in_path = [], {}
         for pattern, endpoint in self._patterns:
             match = pattern.fullmatch(path.removeprefix(API_ROOT))
@@ -112,17 +110,17 @@ class MaasApiRouter:
                 found.append(endpoint)
                 in_path = match.groupdict()
         if not found:
-            raise Refused(HTTPStatus.NOT_FOUND, f"Unknown API endpoint: {path}.")
+            raise MaasHttpError(HTTPStatus.NOT_FOUND, f"Unknown API endpoint: {path}.")
         return found, in_path
 
 
 def select_endpoint(
     endpoints: Sequence[MaasRoute], method: str, operation: str | None
 ) -> MaasRoute:
-    """Return the called endpoint. Raises ``Refused`` when the path has no such operation."""
+    """Return the called endpoint. Raises ``MaasHttpError`` when the path has no such operation."""
     ours = [endpoint for endpoint in endpoints if endpoint.method == method]
     if not ours and operation is None:
-        raise Refused(HTTPStatus.METHOD_NOT_ALLOWED, "", HTML)
+        raise MaasHttpError(HTTPStatus.METHOD_NOT_ALLOWED, "", HTML)
     for endpoint in ours:
         if endpoint.operation == operation:
             return endpoint

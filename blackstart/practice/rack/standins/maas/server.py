@@ -16,7 +16,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from .endpoints import make_router
-from .errors import TEXT, Refused, missing_credentials_error, unknown_operation_error
+from .errors import TEXT, MaasHttpError, missing_credentials_error, unknown_operation_error
 from .oauth import MaasUser, OAuthVerifier
 from .routing import (
     MaasApiRequest,
@@ -48,7 +48,7 @@ class MaasApiDispatcher:
             return MaasApiResponse("502 Bad Gateway", int(HTTPStatus.BAD_GATEWAY), TEXT)
         try:
             return self._dispatch(method, target, login, form)
-        except Refused as refused:
+        except MaasHttpError as refused:
             return MaasApiResponse(refused.text, refused.status, refused.kind)
         except Exception as error:
             # After any error the next request must still be answered.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from .errors import Died
+from .errors import PveCommandError
 from .guests import GuestId
 from .node import FakeProxmoxNode
 from .power import vitals_of
@@ -56,11 +56,11 @@ def addresses(link: Entry) -> list[Entry]:
 
 def _require_agent(node: FakeProxmoxNode, guest: GuestId) -> None:
     if not node.guests.config(guest).has_agent:
-        raise Died("No QEMU guest agent configured")
+        raise PveCommandError("No QEMU guest agent configured")
     if not vitals_of(node, guest).running:
-        raise Died(f"{guest.title} is not running")
+        raise PveCommandError(f"{guest.title} is not running")
     if not node.runtime.agent_answers(guest.vmid):
-        raise Died("QEMU guest agent is not running")
+        raise PveCommandError("QEMU guest agent is not running")
 
 
 def _traffic_statistics(stats: dict[str, dict[str, int]]) -> dict[str, int]:

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
 from .accounts import ROOT
-from .errors import Died
+from .errors import PveCommandError
 from .guestconfig import PveGuestConfig
 from .guests import GuestId
 from .node import FakeProxmoxNode, this_node
@@ -102,7 +102,7 @@ def _start_order_key(pair: tuple[GuestId, PveGuestConfig]) -> tuple[int, int]:
 def _startup_or_default(config: PveGuestConfig) -> GuestStartupOrder:
     try:
         return config.startup
-    except Died:
+    except PveCommandError:
         return GuestStartupOrder()  # an unreadable line sets neither order nor delays
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from .configkeys import GuestKind, require_valid
-from .errors import BadParameters, Died
+from .errors import BadParameters, PveCommandError
 from .guestconfig import PveGuestConfig, parse_config
 from .guests import GuestId, require_unlocked
 from .node import FakeProxmoxNode
@@ -26,7 +26,7 @@ def change_config(
 ) -> None:
     """Set ``values`` and remove the keys in ``delete`` in a guest's configuration.
 
-    Raises ``Died`` if the guest is locked or a volume does not exist.
+    Raises ``PveCommandError`` if the guest is locked or a volume does not exist.
     """
     require_valid_values(guest.kind, values)
     with node.guests.locked(guest):
@@ -52,7 +52,7 @@ def require_valid_values(kind: GuestKind, values: Mapping[str, str]) -> None:
     for key, text in values.items():
         try:
             require_valid(kind, key, text)
-        except Died as error:
+        except PveCommandError as error:
             errors[key] = error.text
     if errors:
         raise BadParameters(errors)
@@ -100,6 +100,6 @@ def _require_new_volumes(node: FakeProxmoxNode, guest: GuestId, values: Mapping[
         store, _, volume = drive.volume.partition(":")
         node.storage.require_usable(store)
         if volume.replace(".", "").isdigit():
-            raise Died("this stand-in does not allocate volumes")
+            raise PveCommandError("this stand-in does not allocate volumes")
         if not drive.is_cloud_init and volume != "cloudinit":
             node.storage.require_volume(drive.volume)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Literal
 
-from .errors import Died
+from .errors import PveCommandError
 from .propertystring import parse_startup
 
 GuestKind = Literal["qemu", "lxc"]
@@ -41,12 +41,12 @@ _BOOLEAN = {"1": 1, "on": 1, "yes": 1, "true": 1, "0": 0, "off": 0, "no": 0, "fa
 
 
 def convert(kind: GuestKind, key: str, text: str) -> str | int | float:
-    """Convert a configuration value to its key's type. Raises ``Died`` with Proxmox
+    """Convert a configuration value to its key's type. Raises ``PveCommandError`` with Proxmox
     VE's message.
     """
     type_ = KEYS[kind].get(key) or KEYS[kind].get(_INDEX.sub("[n]", key))
     if type_ is None:
-        raise Died(UNDEFINED)
+        raise PveCommandError(UNDEFINED)
     if type_ == "boolean" and text.lower() in _BOOLEAN:
         return _BOOLEAN[text.lower()]
     if type_ == "integer" and _INTEGER.fullmatch(text):
@@ -55,16 +55,16 @@ def convert(kind: GuestKind, key: str, text: str) -> str | int | float:
         return float(text) if "." in text else int(text)
     if type_ == "string":
         return text
-    raise Died(f"type check ('{type_}') failed - got '{text}'")
+    raise PveCommandError(f"type check ('{type_}') failed - got '{text}'")
 
 
 def require_valid(kind: GuestKind, key: str, text: str) -> None:
-    """Raise ``Died`` if a value is invalid for a guest's configuration."""
+    """Raise ``PveCommandError`` if a value is invalid for a guest's configuration."""
     convert(kind, key, text)
     if key == "startup":
         parse_startup(text)
     if key == "memory" and not _INTEGER.fullmatch(text.removeprefix("current=")):
-        raise Died(
+        raise PveCommandError(
             "invalid format - format error\n"
             f"memory.current: type check ('integer') failed - got '{text}'\n"
         )

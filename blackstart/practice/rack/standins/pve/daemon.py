@@ -14,7 +14,7 @@ from typing import Any
 from aiohttp import web
 
 from . import API_PORT, hoststats, notify
-from .errors import Died
+from .errors import PveCommandError
 from .guestviews import resource_stats
 from .node import FakeProxmoxNode, this_node
 from .pvesh import PveshEmulator, serving
@@ -60,7 +60,7 @@ async def _collect_for_ever(node: FakeProxmoxNode) -> None:
     while True:
         try:
             await asyncio.to_thread(publish_node_statistics, node, cpu)
-        except (OSError, Died) as error:
+        except (OSError, PveCommandError) as error:
             print(f"figures could not be collected: {error}", flush=True)
         await asyncio.sleep(PERIOD_S)
 
@@ -85,7 +85,7 @@ def publish_node_statistics(node: FakeProxmoxNode, cpu: hoststats.CpuUsageSample
 def _guest_figures(node: FakeProxmoxNode) -> dict[str, dict[str, Any]]:
     try:
         vitals = node.runtime.vitals()
-    except Died as error:
+    except PveCommandError as error:
         print(f"guests cannot be observed: {error.text}", flush=True)
         return {}
     return {

@@ -17,7 +17,7 @@ PEER_UNREACHABLE = 595
 PEER_TLS = 596
 
 
-class Died(Exception):
+class PveCommandError(Exception):
     """An error with one line of text for the caller, like Perl's ``die`` in Proxmox VE."""
 
     status = int(HTTPStatus.INTERNAL_SERVER_ERROR)
@@ -28,11 +28,11 @@ class Died(Exception):
         self.text = text
 
 
-class Refused(Died):
+class PveHttpError(PveCommandError):
     """An API error with its own HTTP status."""
 
 
-class BadParameters(Refused):
+class BadParameters(PveHttpError):
     """The API error 400; ``errors`` has a message for each invalid parameter."""
 
     status = int(HTTPStatus.BAD_REQUEST)
@@ -42,7 +42,7 @@ class BadParameters(Refused):
         self.errors = errors
 
 
-class Forbidden(Refused):
+class Forbidden(PveHttpError):
     """The API error 403: the caller is authenticated but lacks a privilege."""
 
     status = int(HTTPStatus.FORBIDDEN)
@@ -51,20 +51,20 @@ class Forbidden(Refused):
         super().__init__(f"Permission check failed ({what})")
 
 
-class Unauthorized(Refused):
+class Unauthorized(PveHttpError):
     """The API error 401, which has an empty body."""
 
     status = int(HTTPStatus.UNAUTHORIZED)
     has_body = False
 
 
-class NotImplementedHere(Refused):
+class NotImplementedHere(PveHttpError):
     """The API error 501: there is no such path, or it does not support the HTTP method."""
 
     status = int(HTTPStatus.NOT_IMPLEMENTED)
 
 
-class PeerUnreachable(Refused):
+class PeerUnreachable(PveHttpError):
     """The API error 595 (no connection) or 596 (TLS) for a request forwarded to another node."""
 
     has_body = False

@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from .errors import Died
+from .errors import PveCommandError
 
 
 def write_atomically(path: Path, content: bytes, mode: int = 0o640) -> None:
     """Replace a file through a temporary one beside it, with fsync.
 
-    Raises ``Died`` with Proxmox VE's text when the directory is not writable, such as ``/etc/pve``
-    without quorum.
+    Raises ``PveCommandError`` with Proxmox VE's text when the directory is not writable, such as
+    ``/etc/pve`` without quorum.
     """
     temporary = _temporary_path(path)
     try:
@@ -29,9 +29,9 @@ def write_atomically(path: Path, content: bytes, mode: int = 0o640) -> None:
     sync_directory(path.parent)
 
 
-def may_not_write(path: Path) -> Died:
+def may_not_write(path: Path) -> PveCommandError:
     """Return Proxmox VE's error for a file below ``/etc/pve`` that is read-only now."""
-    return Died(f"unable to open file '{_temporary_path(path)}' - Permission denied")
+    return PveCommandError(f"unable to open file '{_temporary_path(path)}' - Permission denied")
 
 
 def sync_directory(directory: Path) -> None:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from urllib.parse import quote, unquote
 
 from .configkeys import GuestKind, convert
-from .errors import Died
+from .errors import PveCommandError
 from .propertystring import GuestStartupOrder, parse, parse_startup
 
 PENDING = "PENDING"
@@ -67,7 +67,10 @@ class PveGuestConfig:
 
     @property
     def startup(self) -> GuestStartupOrder:
-        """The guest's start order and delays. Raises ``Died`` if they cannot be parsed."""
+        """The guest's start order and delays.
+
+        Raises ``PveCommandError`` if they cannot be parsed.
+        """
         return parse_startup(self.values.get("startup", ""))
 
     @property
@@ -105,7 +108,7 @@ class PveGuestConfig:
     def _typed(self, key: str, text: str) -> str | int | float:
         try:
             return convert(self.kind, key, text)
-        except Died:
+        except PveCommandError:
             return text  # a line edited by hand is shown unchanged
 
     def with_pending_applied(self) -> PveGuestConfig:

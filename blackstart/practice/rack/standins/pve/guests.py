@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .configkeys import GuestKind
-from .errors import Died
+from .errors import PveCommandError
 from .files import may_not_write, sync_directory, write_atomically
 from .guestconfig import PveGuestConfig, format_config, parse_config
 from .layout import PveNodePaths
@@ -65,11 +65,13 @@ class GuestConfigStore:
         return sorted(path.name for path in (self._layout.etc_pve / "nodes").glob("*"))
 
     def config(self, guest: GuestId) -> PveGuestConfig:
-        """Read a configuration; raises ``Died`` as the API does when there is none."""
+        """Read a configuration; raises ``PveCommandError`` as the API does when there is none."""
         try:
             return parse_config(guest.kind, self._config_path(guest).read_bytes())
         except FileNotFoundError as error:
-            raise Died(f"Configuration file '{guest.config_name}' does not exist") from error
+            raise PveCommandError(
+                f"Configuration file '{guest.config_name}' does not exist"
+            ) from error
 
     def configs(
         self, node: str, kind: GuestKind | None = None
@@ -78,19 +80,20 @@ class GuestConfigStore:
         for guest in self.of_node(node, kind):
             try:
                 yield guest, self.config(guest)
-            except Died:
+            except PveCommandError:
                 continue
 
     def write(self, guest: GuestId, config: PveGuestConfig) -> None:
-        """Replace a guest's configuration. Raises ``Died`` if ``/etc/pve`` is not writable.
+        """Replace a guest's configuration.
 
         Quorum is checked separately, because the file system becomes read-only only a moment after
         quorum is lost.
+        Raises ``PveCommandError`` if ``/etc/pve`` is not writable.
         """
         write_atomically(self._writable_config_path(guest), format_config(config))
 
     def remove(self, guest: GuestId) -> None:
-        """Delete a configuration; raises ``Died`` as ``write`` does."""
+        """Delete a configuration; raises ``PveCommandError`` as ``write`` does."""
         path = self._writable_config_path(guest)
         path.unlink()
         sync_directory(path.parent)
@@ -103,7 +106,7 @@ class GuestConfigStore:
 
     @contextmanager
     def locked(self, guest: GuestId) -> Iterator[None]:
-        """Hold the guest's lock file; raises ``Died`` when another process has it for too long."""
+        """Hold the guest's lock file; raises ``PveCommandError`` on a timeout."""
         path = self._layout.locks / "qemu-server" / f"lock-{guest.vmid}.conf"
         if guest.kind == "lxc":
             path = self._layout.locks / "lxc" / f"pve-config-{guest.vmid}.lock"
@@ -112,7 +115,7 @@ class GuestConfigStore:
             deadline = time.monotonic() + LOCK_TIMEOUT_S
             while not _try_lock(stream.fileno()):
                 if time.monotonic() > deadline:
-                    raise Died(f"can't lock file '{path}' - got timeout")
+                    raise PveCommandError(f"can't lock file '{path}' - got timeout")
                 time.sleep(0.1)
             yield
 
@@ -121,10 +124,10 @@ class GuestConfigStore:
 
 
 def require_unlocked(guest: GuestId, config: PveGuestConfig) -> None:
-    """Raise ``Died`` when a backup or another operation has locked the guest's configuration."""
+    """Raise ``PveCommandError`` when an operation, such as a backup, has locked the guest."""
     lock = config.values.get("lock")
     if lock:
-        raise Died(f"{SHORT[guest.kind]} is locked ({lock})")
+        raise PveCommandError(f"{SHORT[guest.kind]} is locked ({lock})")
 
 
 def _try_lock(descriptor: int) -> bool:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from .errors import Died
+from .errors import PveCommandError
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +49,9 @@ class PveClusterMembership:
         return self.cluster is None or self.cluster.quorate
 
     def require_quorum(self) -> None:
-        """Raise ``Died`` with Proxmox VE's text when there is no quorum."""
+        """Raise ``PveCommandError`` with Proxmox VE's text when there is no quorum."""
         if not self.quorate:
-            raise Died("cluster not ready - no quorum?")
+            raise PveCommandError("cluster not ready - no quorum?")
 
     def names(self) -> tuple[str, ...]:
         """Return every node, including a standalone one."""
@@ -63,7 +63,7 @@ class PveClusterMembership:
         return member.online if member else name == self.node
 
     def address(self, name: str) -> str:
-        """Return a node's address; raises ``Died`` when it has only a loopback one."""
+        """Return a node's address; raises ``PveCommandError`` when it has only a loopback one."""
         member = self.members.get(name)
         if member and member.address:
             return member.address
@@ -121,10 +121,10 @@ def _resolve_address(name: str) -> str:
     try:
         addresses = non_loopback_addresses(name)
     except socket.gaierror as error:
-        raise Died(
+        raise PveCommandError(
             f"hostname lookup '{name}' failed - failed to get address info for: "
             f"{name}: {error.strerror}"
         ) from error
     if not addresses:
-        raise Died(f"address lookup for '{name}' did not find any IP address")
+        raise PveCommandError(f"address lookup for '{name}' did not find any IP address")
     return addresses[0]

@@ -7,7 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-from .errors import Died
+from .errors import PveCommandError
 
 REACH_TIMEOUT_S = 2
 """Proxmox VE waits this long for a directory before the storage counts as inactive."""
@@ -83,14 +83,14 @@ class StorageFile:
 
 
 def list_files(directory: Path) -> list[StorageFile]:
-    """List the regular files at most two levels down. Raises ``Died`` on a timeout."""
+    """List the regular files at most two levels down. Raises ``PveCommandError`` on a timeout."""
     if not directory.is_dir():
         return []
     command = ["find", str(directory), "-maxdepth", "2", "-type", "f"]
     try:
         answer = _run_with_timeout([*command, "-printf", r"%s %b %C@ %P\0"], LISTING_TIMEOUT_S)
     except subprocess.TimeoutExpired as error:
-        raise Died(f"unable to read '{directory}' - got timeout") from error
+        raise PveCommandError(f"unable to read '{directory}' - got timeout") from error
     found = []
     for record in filter(None, answer.stdout.split("\0")):
         size, blocks, changed, path = record.split(" ", 3)

@@ -1,7 +1,7 @@
 """Start, stop, shutdown and reboot of a guest, with their refusals.
 
-Each function returns the body of a task; ``Died`` becomes the task's exit status. Texts as recorded
-from Proxmox VE 9.1.7.
+Each function returns the body of a task; ``PveCommandError`` becomes the task's exit status. Texts
+as recorded from Proxmox VE 9.1.7.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from .accounts import ROOT
-from .errors import Died
+from .errors import PveCommandError
 from .guestconfig import PveGuestConfig, PveGuestDrive
 from .guests import GuestId, require_unlocked
 from .node import FakeProxmoxNode
@@ -42,7 +42,7 @@ def start(node: FakeProxmoxNode, guest: GuestId) -> Work:
             config = node.guests.config(guest)
             require_unlocked(guest, config)
             if vitals_of(node, guest).running:
-                raise Died(f"{guest.title} already running")
+                raise PveCommandError(f"{guest.title} already running")
             if config.pending:
                 config = config.with_pending_applied()
                 node.guests.write(guest, config)
@@ -117,7 +117,7 @@ def _power_down(
         command = f"lxc-stop -n {guest.vmid} --nokill --timeout {timeout_s}"
         failure = f"command '{command}' failed: exit code 1"
     if not force:
-        raise Died(failure)
+        raise PveCommandError(failure)
     task.log_line(failure)
     task.log_line(f"{guest.title} still running - terminating now with SIGKILL")
     node.runtime.stop(guest.vmid)
@@ -145,4 +145,4 @@ def _generate_cloud_init(node: FakeProxmoxNode, drive: PveGuestDrive) -> None:
 def _require_bridges(node: FakeProxmoxNode, config: PveGuestConfig) -> None:
     for bridge in config.bridges():
         if not (node.layout.interfaces / bridge).exists():
-            raise Died(f"bridge '{bridge}' does not exist")
+            raise PveCommandError(f"bridge '{bridge}' does not exist")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from .errors import Died
+from .errors import PveCommandError
 
 _UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30, "T": 2**40}
 _SIZE = re.compile(r"(\d+(?:\.\d+)?)([KMGT]?)")
@@ -43,11 +43,11 @@ class GuestStartupOrder:
 
 
 def parse_startup(text: str) -> GuestStartupOrder:
-    """Read ``[[order=]N][,up=N][,down=N]``; raises ``Died`` on anything else."""
+    """Read ``[[order=]N][,up=N][,down=N]``; raises ``PveCommandError`` on anything else."""
     properties = parse(text, "order")
     if set(properties) - {"order", "up", "down"} or not all(
         _ORDER.fullmatch(value) for value in properties.values()
     ):
-        raise Died("unable to parse startup options")
+        raise PveCommandError("unable to parse startup options")
     numbers = {key: int(value) for key, value in properties.items()}
     return GuestStartupOrder(numbers.get("order"), numbers.get("up"), numbers.get("down"))

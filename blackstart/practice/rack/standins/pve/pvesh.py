@@ -23,7 +23,7 @@ from urllib.parse import quote, urlencode
 
 from .accounts import authenticate_token, peer_ticket
 from .endpoints import make_router
-from .errors import BadParameters, Died, NotImplementedHere
+from .errors import BadParameters, NotImplementedHere, PveCommandError
 from .node import FakeProxmoxNode
 from .routing import PaginatedResult, PveApiRequest
 
@@ -63,7 +63,7 @@ class PveshEmulator:
         except BadParameters as error:
             details = "".join(f"{name}: {text}\n" for name, text in error.errors.items())
             return FAILED, "", f"400 {error.text}\n{details}{usage}"
-        except Died as error:
+        except PveCommandError as error:
             return FAILED, "", f"{error.text}\n"
         return 0, json.dumps(data, separators=(",", ":"), sort_keys=True) + "\n", log
 
@@ -104,9 +104,9 @@ class PveshEmulator:
         except (OSError, HTTPException) as error:
             reason = getattr(error, "strerror", None) or "Connection timed out"
             failure = f"ssh: connect to host {address} port 22: {reason}"
-            raise Died(f"{failure}\n{PROXY_FAILED}") from error
+            raise PveCommandError(f"{failure}\n{PROXY_FAILED}") from error
         if response.status != HTTPStatus.OK:
-            raise Died(f"{response.reason}\n{PROXY_FAILED}")
+            raise PveCommandError(f"{response.reason}\n{PROXY_FAILED}")
         return json.loads(body)["data"]
 
 

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Mapping
 from dataclasses import replace
 
-from .errors import Died
+from .errors import PveCommandError
 from .guestconfig import PveGuestConfig, parse_config
 from .guests import SHORT, GuestId, require_unlocked
 from .guestviews import boot_disk_key
@@ -30,8 +30,8 @@ def restore(
 ) -> Work:
     """Return the work of a task that restores a backup as a new guest.
 
-    ``changed`` overrides values of the backed-up configuration. Raises ``Died``, before changing
-    anything, if the guest's id is taken or the backup does not exist.
+    ``changed`` overrides values of the backed-up configuration. Raises ``PveCommandError``, before
+    changing anything, if the guest's id is taken or the backup does not exist.
     """
     node.membership().require_quorum()
     node.storage.require_volume(archive)
@@ -39,14 +39,14 @@ def restore(
         if other.vmid == guest.vmid:
             title = f"{SHORT[other.kind]} {other.vmid}"
             why = f"{title} already exists on node '{other.node}'"
-            raise Died(f"unable to restore {guest.title} - {why}")
+            raise PveCommandError(f"unable to restore {guest.title} - {why}")
     node.guests.write(guest, PveGuestConfig(guest.kind, {"lock": "create"}))
 
     def restore_guest(task: RunningPveTask) -> None:
         with node.guests.locked(guest):
             try:
                 config = _restore_disks(node, guest, archive, store, task)
-            except (Died, OSError):
+            except (PveCommandError, OSError):
                 if guest.kind == "lxc":
                     node.guests.remove(guest)
                     raise
@@ -90,7 +90,7 @@ def _restore_disks(
                 if drive.key == boot_disk_key(config):
                     node.runtime.extract_backup_to_disk(disk, node.storage.volume_path(archive))
             values[drive.key] = ",".join([volume, *config.values[drive.key].split(",")[1:]])
-    except (Died, OSError):
+    except (PveCommandError, OSError):
         for volume in made:
             node.storage.remove(volume)
             task.log_line(f"temporary volume '{volume}' successfully removed")
@@ -104,15 +104,15 @@ def destroy(node: FakeProxmoxNode, guest: GuestId, *, unreferenced: bool) -> Wor
     """Return the work of a task that deletes a stopped guest and its disks.
 
     With ``unreferenced``, disks that carry its id but are not in its configuration are deleted too.
-    Raises ``Died``, before changing anything, if the guest is running or protected.
+    Raises ``PveCommandError``, before changing anything, if the guest is running or protected.
     """
 
     def require_stopped() -> PveGuestConfig:
         config = node.guests.config(guest)
         if config.values.get("protection") == "1":
-            raise Died(f"can't remove {guest.title} - protection mode enabled")
+            raise PveCommandError(f"can't remove {guest.title} - protection mode enabled")
         if vitals_of(node, guest).running:
-            raise Died(f"{guest.title} is running - destroy failed")
+            raise PveCommandError(f"{guest.title} is running - destroy failed")
         return config
 
     require_stopped()
@@ -128,7 +128,7 @@ def destroy(node: FakeProxmoxNode, guest: GuestId, *, unreferenced: bool) -> Wor
                     continue
                 try:
                     volumes = list(node.storage.volumes(section.name))
-                except Died as error:
+                except PveCommandError as error:
                     task.warn(error.text)
                     continue
                 for volume in volumes:

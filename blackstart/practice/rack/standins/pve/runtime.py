@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from .errors import Died
+from .errors import PveCommandError
 
 START_TIMEOUT_S = 300
 START_POLL_S = 0.5
@@ -61,16 +61,19 @@ class GuestRuntimeProtocol(Protocol):
         """Return the state of each guest on this node; a guest that is not listed is stopped."""
 
     def start(self, vmid: int) -> None:
-        """Start the guest's process; raises ``Died`` with the reason when that fails."""
+        """Start the guest's process; raises ``PveCommandError`` with the reason when that fails."""
 
     def stop(self, vmid: int) -> None:
-        """Kill the guest; raises ``Died`` when it is still running."""
+        """Kill the guest; raises ``PveCommandError`` when it is still running."""
 
     def shutdown(self, vmid: int, timeout_s: int) -> bool:
         """Ask the guest to power off; False when it still runs after ``timeout_s``."""
 
     def interfaces(self, vmid: int) -> list[dict[str, Any]]:
-        """Return the output of ``ip -j -s addr`` in the guest. Raises ``Died`` on failure."""
+        """Return the output of ``ip -j -s addr`` in the guest.
+
+        Raises ``PveCommandError`` on failure.
+        """
 
     def agent_answers(self, vmid: int) -> bool:
         """Return whether the guest's agent would answer, that is, whether the guest has booted."""
@@ -81,7 +84,7 @@ class GuestRuntimeProtocol(Protocol):
         """Run a command inside the guest; without ``stdin`` it reads that of this process."""
 
     def extract_backup_to_disk(self, disk: Path, archive: Path) -> None:
-        """Write a backup's files onto a new disk; raises ``Died`` when that fails."""
+        """Write a backup's files onto a new disk; raises ``PveCommandError`` when that fails."""
 
 
 class SubprocessGuestRuntime:
@@ -105,18 +108,18 @@ class SubprocessGuestRuntime:
     def start(self, vmid: int) -> None:
         answer = self._run_program(START_TIMEOUT_S, "start", str(vmid))
         if answer.returncode != 0:
-            raise Died(f"start failed: {_error_line(answer)}")
+            raise PveCommandError(f"start failed: {_error_line(answer)}")
         # The program returns after the spawn; the vendor's task ends once the guest runs.
         deadline = time.monotonic() + START_TIMEOUT_S
         while not self.vitals().get(vmid, STOPPED).running:
             if time.monotonic() > deadline:
-                raise Died("start failed: QEMU exited with code 1")
+                raise PveCommandError("start failed: QEMU exited with code 1")
             time.sleep(START_POLL_S)
 
     def stop(self, vmid: int) -> None:
         answer = self._run_program(STOP_TIMEOUT_S, "stop", str(vmid))
         if answer.returncode != 0:
-            raise Died(_error_line(answer))
+            raise PveCommandError(_error_line(answer))
 
     def shutdown(self, vmid: int, timeout_s: int) -> bool:
         bound = timeout_s + SHUTDOWN_MARGIN_S
@@ -140,7 +143,9 @@ class SubprocessGuestRuntime:
                 command, stdin=None if stdin is None else pipe, stdout=pipe, stderr=pipe
             )
         except OSError as error:
-            raise Died(f"command '{' '.join(command)}' failed: {error.strerror}") from error
+            raise PveCommandError(
+                f"command '{' '.join(command)}' failed: {error.strerror}"
+            ) from error
         try:
             said = process.communicate(stdin, timeout_s + OBSERVE_TIMEOUT_S)
         except subprocess.TimeoutExpired:
@@ -153,7 +158,7 @@ class SubprocessGuestRuntime:
         answer = self._run_program(FILL_TIMEOUT_S, "fill", str(disk), str(archive))
         if answer.returncode != 0:
             print(answer.stderr.strip(), flush=True)
-            raise Died(
+            raise PveCommandError(
                 f"command 'set -o pipefail && zstd -q -d -c {archive} | tar --extract' failed: "
                 f"exit code {answer.returncode}"
             )
@@ -165,18 +170,20 @@ class SubprocessGuestRuntime:
                 command, capture_output=True, text=True, timeout=timeout_s, check=False
             )
         except subprocess.TimeoutExpired as error:
-            raise Died(f"command '{' '.join(command)}' failed: got timeout") from error
+            raise PveCommandError(f"command '{' '.join(command)}' failed: got timeout") from error
         except OSError as error:
-            raise Died(f"command '{' '.join(command)}' failed: {error.strerror}") from error
+            raise PveCommandError(
+                f"command '{' '.join(command)}' failed: {error.strerror}"
+            ) from error
 
 
 def _parse_json_output(answer: subprocess.CompletedProcess[str]) -> Any:
     if answer.returncode != 0:
-        raise Died(_error_line(answer))
+        raise PveCommandError(_error_line(answer))
     try:
         return json.loads(answer.stdout)
     except json.JSONDecodeError as error:
-        raise Died(f"unexpected answer of the guest program: {error}") from error
+        raise PveCommandError(f"unexpected answer of the guest program: {error}") from error
 
 
 def _error_line(answer: subprocess.CompletedProcess[str]) -> str:

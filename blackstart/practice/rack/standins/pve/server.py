@@ -21,7 +21,7 @@ from aiohttp import web
 
 from .accounts import AuthenticatedToken, authenticate_token
 from .endpoints import make_router
-from .errors import PEER_TLS, BadParameters, Died, NotImplementedHere, PeerUnreachable
+from .errors import PEER_TLS, BadParameters, NotImplementedHere, PeerUnreachable, PveCommandError
 from .node import FakeProxmoxNode
 from .routing import PaginatedResult, PveApiRequest, PveRoute
 
@@ -137,7 +137,7 @@ class _FakeProxmoxApiServer:
     async def handle(self, request: web.Request) -> web.Response:
         try:
             response = await self._dispatch_request(request)
-        except Died as error:
+        except PveCommandError as error:
             response = _error_response(error)
         response.headers["Server"] = SERVER
         return response
@@ -190,7 +190,7 @@ def _success_response(data: Any) -> web.Response:
     return web.Response(body=_encode_json(body), headers={"Content-Type": JSON})
 
 
-def _error_response(error: Died) -> web.Response:
+def _error_response(error: PveCommandError) -> web.Response:
     reason = " ".join(error.text.split())
     headers: dict[str, str] = {}
     content = b""

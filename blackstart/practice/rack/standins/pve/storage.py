@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from .errors import Died
+from .errors import PveCommandError
 from .layout import PveNodePaths
 from .mounts import (
     FilesystemUsage,
@@ -87,23 +87,26 @@ class PveStorageManager:
         ]
 
     def declaration(self, name: str) -> PveConfigSection:
-        """Return one storage's section. Raises ``Died`` if it does not exist on this node."""
+        """Return one storage's section.
+
+        Raises ``PveCommandError`` if it does not exist on this node.
+        """
         for section in read_sections(self._layout.etc_pve / "storage.cfg"):
             if section.name == name:
                 node = self._layout.node
                 if not _is_available_on(section, node):
-                    raise Died(f"storage '{name}' is not available on node '{node}'")
+                    raise PveCommandError(f"storage '{name}' is not available on node '{node}'")
                 return section
-        raise Died(f"storage '{name}' does not exist")
+        raise PveCommandError(f"storage '{name}' does not exist")
 
     def require_usable(self, name: str) -> PveConfigSection:
-        """Verify that a storage can be used; raises ``Died`` with Proxmox VE's reason."""
+        """Verify that a storage is usable; raises ``PveCommandError`` with Proxmox VE's reason."""
         section = self.declaration(name)
         if section.get_boolean("disable"):
-            raise Died(f"storage '{name}' is disabled")
+            raise PveCommandError(f"storage '{name}' is disabled")
         problem = self.why_unusable(section)
         if problem:
-            raise Died(problem)
+            raise PveCommandError(problem)
         return section
 
     def why_unusable(self, section: PveConfigSection) -> str | None:
@@ -135,23 +138,26 @@ class PveStorageManager:
         return file_system_usage(path, is_networked(path, points))
 
     def volume_path(self, volid: str) -> Path:
-        """Return the path of a volume's file; raises ``Died`` when its storage cannot be used."""
+        """Return a volume's path; raises ``PveCommandError`` if its storage is unusable."""
         name, _, volume = volid.partition(":")
         section = self.require_usable(name)
         kind, slash, rest = volume.partition("/")
         if not slash:
-            raise Died(f"unable to parse directory volume name '{volume}'")
+            raise PveCommandError(f"unable to parse directory volume name '{volume}'")
         if kind.isdigit():
             return _storage_directory(section) / "images" / kind / rest
         if kind not in _SUBDIRECTORY:
-            raise Died(f"unable to parse directory volume name '{volume}'")
+            raise PveCommandError(f"unable to parse directory volume name '{volume}'")
         return _storage_directory(section) / _SUBDIRECTORY[kind] / rest
 
     def allocate(self, volid: str, size: int, content: str) -> Path:
-        """Create an empty disk of the given size. Raises ``Died`` if the storage holds no disks."""
+        """Create an empty disk of the given size.
+
+        Raises ``PveCommandError`` if the storage holds no disks.
+        """
         path, name = self.volume_path(volid), volid.partition(":")[0]
         if content not in self.declaration(name).get_list("content"):
-            raise Died(f"Content type '{content}' is not available on storage '{name}'")
+            raise PveCommandError(f"Content type '{content}' is not available on storage '{name}'")
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("xb") as stream:
             stream.truncate(size)
@@ -165,18 +171,18 @@ class PveStorageManager:
             path.parent.rmdir()
 
     def require_volume(self, volid: str) -> None:
-        """Raise ``Died`` when the volume's storage cannot be used or its file does not exist."""
+        """Raise ``PveCommandError`` if the volume's storage is unusable or its file is missing."""
         if not self.volume_path(volid).is_file():
-            raise Died(f"volume '{volid}' does not exist")
+            raise PveCommandError(f"volume '{volid}' does not exist")
 
     def archived_configuration(self, volid: str) -> str:
         """Return the guest configuration in a backup, with vzdump's comments about its disks.
 
-        Raises ``Died`` if the archive does not exist or cannot be read.
+        Raises ``PveCommandError`` if the archive does not exist or cannot be read.
         """
         match = _BACKUP.fullmatch(volid.partition("/")[2])
         if not match:
-            raise Died(f"unable to parse backup volume name '{volid}'")
+            raise PveCommandError(f"unable to parse backup volume name '{volid}'")
         self.require_volume(volid)
         words = ["tar", "--extract", "--to-stdout", "--occurrence=1", "--file"]
         words += [str(self.volume_path(volid)), CONFIGURATION]
@@ -185,9 +191,11 @@ class PveStorageManager:
                 words, capture_output=True, text=True, timeout=EXTRACT_S, check=False
             )
         except subprocess.TimeoutExpired as error:
-            raise Died(f"got timeout while reading '{volid}'") from error
+            raise PveCommandError(f"got timeout while reading '{volid}'") from error
         if found.returncode != 0:
-            raise Died(f"unable to extract configuration: {found.stderr.strip().splitlines()[-1]}")
+            raise PveCommandError(
+                f"unable to extract configuration: {found.stderr.strip().splitlines()[-1]}"
+            )
         if match[1] == "lxc":
             return found.stdout
         drives = re.findall(r"^([a-z]+[0-9]+): ([^:\s]+):(?!.*media=cdrom)", found.stdout, re.M)

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
 
-from .errors import BadParameters, Died
+from .errors import BadParameters, PveCommandError
 
 OK = "OK"
 LOST = "unexpected status"
@@ -109,7 +109,7 @@ class RunningPveTask:
         try:
             work(self)
             status = f"WARNINGS: {self._warnings}" if self._warnings else OK
-        except Died as error:
+        except PveCommandError as error:
             status = error.text
         except OSError as error:
             status = str(error)

@@ -20,7 +20,7 @@ from blackstart.copies.twin.change.model import (
     LOGIN,
     TwinChangeCommand,
 )
-from blackstart.copies.twin.emulator import OLDEST, QemuBuild
+from blackstart.copies.twin.emulator import OLDEST, QemuInstallation
 from blackstart.copies.twin.loss import NETWORK
 from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused
 from blackstart.errors import TimedOut, Unproven
@@ -57,7 +57,7 @@ class Scripted(module.TwinChangeTrial):
         self.last, self.logged_in = self.compare(before), True
         self.losses = list(self.last.losses)
         self.machine = SimpleNamespace(
-            plan=twin_host.plan(QemuBuild(("qemu",), OLDEST, kvm=True), twin_host.host()),
+            plan=twin_host.plan(QemuInstallation(("qemu",), OLDEST, kvm=True), twin_host.host()),
             network=twin_host.link(*script.get("dropped_before", ())),
             has_stopped=lambda: bool(self.stopped),
             restart=lambda: setattr(self, "stopped", ""),

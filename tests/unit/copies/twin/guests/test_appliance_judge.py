@@ -5,7 +5,7 @@ import pytest
 from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.judge import (
     IDLE_S,
-    ApplianceObservation,
+    NoLoginTwinObservation,
     OmittedVmDevices,
     classify_appliance,
 )
@@ -17,12 +17,12 @@ EMERGENCY = StuckBootState("emergency", "the boot stops in emergency mode")
 
 
 def classify(omitted=None, **seen):
-    return classify_appliance(ApplianceObservation(**seen), omitted or OmittedVmDevices())
+    return classify_appliance(NoLoginTwinObservation(**seen), omitted or OmittedVmDevices())
 
 
 @pytest.mark.parametrize("seen", [{"has_answered": True}, {"prompt_s": 1.0}])
 def test_guest_counts_as_booted_once_a_network_port_responds_or_a_login_prompt_appears(seen):
-    assert ApplianceObservation(**seen).is_up
+    assert NoLoginTwinObservation(**seen).is_up
     assert classify(idle_s=LONG_S, **seen) is None
 
 
@@ -36,7 +36,7 @@ def test_guest_counts_as_booted_once_a_network_port_responds_or_a_login_prompt_a
     ],
 )
 def test_appliance_guest_gets_no_verdict_while_still_booting(seen):
-    assert not ApplianceObservation(**seen).is_up
+    assert not NoLoginTwinObservation(**seen).is_up
     assert classify(**seen) is None
 
 

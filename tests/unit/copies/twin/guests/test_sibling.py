@@ -105,11 +105,11 @@ def test_qemu_of_a_guest_twin_has_only_socket_pairs_and_unlinked_files_open(qemu
 
 KILLED = """
 import sys, time
-from blackstart.copies.twin.emulator import QemuBuild
+from blackstart.copies.twin.emulator import QemuInstallation
 from tests.unit.copies.twin.guests import definitions, test_sibling
 
 vm = definitions.libvirt_vm(definitions.disk(sys.argv[1], "qcow2"))
-with test_sibling.booted(QemuBuild((sys.argv[2],), (0, 0)), vm) as machine:
+with test_sibling.booted(QemuInstallation((sys.argv[2],), (0, 0)), vm) as machine:
     test_sibling.wait_for_prompt(machine)
     print(machine.process.pid, flush=True)
     time.sleep(600)

@@ -11,7 +11,7 @@ from blackstart.cli.twins.trials import merge, no_twin, result_of
 from blackstart.copies.twin.loss import RESEMBLES, TwinLimitation, TwinRegression
 from blackstart.copies.twin.races.search import StartupRaceSearch
 from blackstart.copies.twin.races.trial import StartupRaceTrial
-from blackstart.copies.twin.trial import TwinTrial
+from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.model.hosts.races import RaceTestResult
 from tests.support.copies import boot_race_model
 from tests.support.copies.boot_race_model import APP, REDIS
@@ -31,7 +31,7 @@ def home(tmp_path, monkeypatch):
     with scripted_home(tmp_path) as site, monkeypatch.context() as patch:
         site.trials = []
         patch.setattr(verify, "boot_twins", verify_twin.boot_twins)
-        patch.setattr(TwinTrial, "_run", run)
+        patch.setattr(TwinBootTest, "_run", run)
         yield site
 
 

@@ -4,8 +4,8 @@ from ipaddress import ip_address, ip_interface
 from pathlib import Path
 
 from blackstart.copies.twin import hardware
-from blackstart.copies.twin.emulator import OLDEST, QemuBuild
-from blackstart.copies.twin.host import HostNic, SshEndpoints
+from blackstart.copies.twin.emulator import OLDEST, QemuInstallation
+from blackstart.copies.twin.host import HostNic, SshConnectionAddresses
 from blackstart.copies.twin.machine import TwinVmSpec
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
 from blackstart.copies.twin.site.inventory import twin_inventory
@@ -69,7 +69,7 @@ def host(*segments, client=twin_host.CLIENT, **changes):
     nics = {
         wire.nic: HostNic(wire.nic, it.mac, "virtio_net") for it in segments for wire in it.wires
     }
-    login = SshEndpoints(client, str(segments[0].addresses[0].ip), 22)
+    login = SshConnectionAddresses(client, str(segments[0].addresses[0].ip), 22)
     fields = {"login": login, "name_servers": ("192.0.2.53", "192.0.2.1", "9.9.9.9")}
     return twin_host.host(segments=segments, nics=tuple(nics.values()), **fields | changes)
 
@@ -99,7 +99,7 @@ def plan(inventory=HOME, missing=(), qemu=None, records=Path("/nonexistent"), **
         name: it for name, it in (originals() | replaced).items() if it and name not in missing
     }
     survey = TwinCandidates(found, dict.fromkeys(missing, "it was not read"))
-    layout, emulator = lay_out(inventory, survey), qemu or QemuBuild(("qemu",), OLDEST)
+    layout, emulator = lay_out(inventory, survey), qemu or QemuInstallation(("qemu",), OLDEST)
     machines = {
         name: TwinVmSpec(it, emulator, hardware.QemuDevices(), 64)
         for name, it in survey.hosts.items()

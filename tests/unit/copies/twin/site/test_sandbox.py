@@ -108,7 +108,8 @@ def test_sandboxed_twins_leave_no_process_or_file_when_the_parent_command_is_kil
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     code = (
-        f"import pathlib, {__name__} as it; from blackstart.copies.twin.emulator import QemuBuild; "
+        f"import pathlib, {__name__} as it; "
+        "from blackstart.copies.twin.emulator import QemuInstallation; "
         f"it.boot_two({qemu!r}, pathlib.Path({str(tmp_path)!r}), 'wait')"
     )
     environment = os.environ | {"TMPDIR": str(scratch)}

@@ -11,7 +11,7 @@ from blackstart.cli.verify_twin import take_twin_options
 from blackstart.copies.twin import findings as usual
 from blackstart.copies.twin.blame.decision import MissingTwinDependency
 from blackstart.copies.twin.boot import TwinBootResult
-from blackstart.copies.twin.emulator import OLDEST, QemuBuild
+from blackstart.copies.twin.emulator import OLDEST, QemuInstallation
 from blackstart.copies.twin.loss import (
     BOOTS,
     COMPLETE,
@@ -53,7 +53,7 @@ KERNEL = DebianPackage(
     urls=("http://example.org/token/linux.deb",),
 )
 PENDING = PendingGuestUpgrade(guest="nas", packages=(KERNEL,))
-EMULATED = QemuBuild(("qemu",), OLDEST)
+EMULATED = QemuInstallation(("qemu",), OLDEST)
 INSTALLED = AptInstallResult(UpgradeLogSummary(None, "", ()))
 
 

@@ -11,7 +11,7 @@ from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.agent import client_network
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
-from blackstart.observe.hoststate.agent.disks import DiskIndex
+from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.assessment import assess
@@ -220,7 +220,7 @@ def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
     (tmp_path / "a/app.conf").rename(tmp_path / "a/script").chmod(0o755)
     services = SimpleNamespace(
         container_of=lambda _: {"volumes": {"/data": str(tmp_path)}},
-        disks=DiskIndex({}, [], {}, ""),
+        disks=FilesystemDeviceIndex({}, [], {}, ""),
         request={"exclude_paths": [str(tmp_path / "c")]},
     )
     assert hosts_in_files_of(services, "container a") == ["nas.lan", "db.lan"]

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine.clients import describe_share_readers
-from blackstart.drills.engine.fault_windows import TimedFault, failing_shares
+from blackstart.drills.engine.fault_windows import FaultPlanWithTimestamps, failing_shares
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.observe.hoststate.behaviour.model import (
     HostServiceBehaviour,
@@ -50,7 +50,7 @@ def host(tables=2, *, error_at=None, names_share=False, mount=SOFT):
 
 
 def after_outage(before, after):
-    window = TimedFault(plan(), 500, 740).window("a1", 0, SITE, {"a1": before})
+    window = FaultPlanWithTimestamps(plan(), 500, 740).window("a1", 0, SITE, {"a1": before})
     return compare(before, after, StateComparisonOptions(fault=window))
 
 

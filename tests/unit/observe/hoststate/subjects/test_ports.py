@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drivers.sections import NotUnderstood
+from blackstart.drivers.sections import UnexpectedOutputError
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ListeningPort,
@@ -62,7 +62,7 @@ def test_listening_port_is_attributed_to_the_innermost_systemd_unit():
 
 
 def test_unknown_line_in_the_port_listing_is_rejected():
-    with pytest.raises(NotUnderstood):
+    with pytest.raises(UnexpectedOutputError):
         parse(PORTS, "surprise")
 
 

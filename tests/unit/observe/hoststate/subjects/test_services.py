@@ -4,9 +4,9 @@ from blackstart.drivers.sections import ScriptSectionOutput, run_section
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
-    DaemonResource,
     DatabaseServer,
     HostState,
+    ResourceServedByDaemon,
     ServiceDirectoryState,
 )
 from blackstart.observe.hoststate.subject import HostScriptOutput
@@ -20,7 +20,7 @@ from tests.support.states.subject_cases import boot, case, lost, parse, table, w
 
 
 def daemon(**fields):
-    return {"daemons": {"zone": DaemonResource(owner="a.service", **fields)}}
+    return {"daemons": {"zone": ResourceServedByDaemon(owner="a.service", **fields)}}
 
 
 NO_ITEMS, PROGRAM = {"daemons": {}}, {"programs": {"a": "cron"}}

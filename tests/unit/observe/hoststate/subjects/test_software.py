@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.model import (
     KernelModules,
     OsVersion,
 )
-from blackstart.observe.hoststate.subject import Unknown
+from blackstart.observe.hoststate.subject import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.files import FILES
 from blackstart.observe.hoststate.subjects.modules import MODULES
 from blackstart.observe.hoststate.subjects.packages import PACKAGES
@@ -180,5 +180,5 @@ def test_file_that_vanishes_during_the_read_is_ignored():
     ],
 )
 def test_incomplete_file_or_package_listing_raises_unknown(subject, line, reason):
-    with pytest.raises(Unknown, match=reason):
+    with pytest.raises(UnreadableHostStateError, match=reason):
         parse(subject, line)

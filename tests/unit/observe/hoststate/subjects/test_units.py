@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.subject import Unknown
+from blackstart.observe.hoststate.subject import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
 from tests.support.common.matchers import Ending
@@ -78,7 +78,7 @@ def test_system_has_booted_once_its_default_target_is_active(target, expected):
 
 
 def test_unit_parser_raises_unknown_for_an_empty_listing():
-    with pytest.raises(Unknown, match="no units"):
+    with pytest.raises(UnreadableHostStateError, match="no units"):
         parse(UNITS, *MANAGER)
 
 

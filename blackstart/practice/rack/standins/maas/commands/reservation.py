@@ -13,7 +13,7 @@ import sys
 from typing import Any
 
 from .. import omapi
-from ..client import MaasClient, Refusal
+from ..client import MaasClient, MaasRequestRefusedError
 from ..layout import MaasPaths
 from ..store import FakeMaasDatabase
 from ..units import DHCPD, SystemdUnitControl
@@ -34,11 +34,11 @@ def main(arguments: list[str]) -> int:
                 fields = {"ip": address, "mac_address": mac.lower()}
                 client.call("POST", "reservedips/", fields)
                 if refused := SystemdUnitControl().restart(DHCPD):
-                    raise Refusal(refused)
+                    raise MaasRequestRefusedError(refused)
             case _:
                 print(USAGE, file=sys.stderr)
                 return 2
-    except (Refusal, OSError, ValueError) as error:
+    except (MaasRequestRefusedError, OSError, ValueError) as error:
         print(f"maas-reservation: {error}", file=sys.stderr)
         return 1
     return 0
@@ -48,7 +48,7 @@ def _make_dynamic(client: MaasClient, mac: str, dhcp: dict[str, Any]) -> None:
     """Replace a MAC address's reservation with a dynamic dhcpd entry, which a restart loses."""
     held = [each for each in client.call("GET", "reservedips/") if each["mac_address"] == mac]
     if not held:
-        raise Refusal(f"{mac} has no reserved IP")
+        raise MaasRequestRefusedError(f"{mac} has no reserved IP")
     client.call("DELETE", f"reservedips/{held[0]['id']}/")
     omapi.add_host(mac, held[0]["ip"], port=dhcp["omapi_port"], secret=dhcp["omapi_secret"])
     print(f"{mac} has {held[0]['ip']} by a dynamic host entry, until dhcpd's next start")

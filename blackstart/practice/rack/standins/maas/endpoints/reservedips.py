@@ -14,7 +14,7 @@ from ..addresses import (
     read_address,
     subnet_of,
 )
-from ..errors import Invalid, invalid_field_error, not_found_error
+from ..errors import MaasValidationError, invalid_field_error, not_found_error
 from ..routing import DELETED, MaasApiRequest, MaasRoute
 from ..store import Record, State, allocate_id, by_id, find
 
@@ -59,7 +59,7 @@ def _parse_address_and_mac(call: MaasApiRequest) -> tuple[IPv4Address, str]:
     elif not MAC.fullmatch(mac):
         errors["mac_address"] = [f"'{mac}' is not a valid MAC address."]
     if errors or address is None:
-        raise Invalid(errors)
+        raise MaasValidationError(errors)
     return address, mac
 
 

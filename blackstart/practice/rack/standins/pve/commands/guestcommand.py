@@ -10,7 +10,7 @@ from typing import TextIO
 from ..accounts import ROOT
 from ..configchange import change_config, unlock
 from ..configkeys import GuestKind
-from ..errors import BadParameters, Died
+from ..errors import BadParameters, PveCommandError
 from ..guests import GuestId
 from ..node import FakeProxmoxNode, this_node
 from ..power import Work, shutdown, start, stop, task_kind, vitals_of
@@ -48,7 +48,7 @@ def run(kind: GuestKind, program: str, own: Mapping[str, Action], arguments: lis
         for name, text in error.errors.items():
             print(f"400 Parameter verification failed.\n{name}: {text.strip()}", file=sys.stderr)
         return FAILED
-    except Died as error:
+    except PveCommandError as error:
         print(error.text, file=sys.stderr)
         return FAILED
     return 0
@@ -65,13 +65,16 @@ def _add_arguments(parser: argparse.ArgumentParser, command: str) -> None:
 
 
 def run_as_task(node: FakeProxmoxNode, guest: GuestId, verb: str, work: Work) -> None:
-    """Run ``work`` as a Proxmox VE task. Raises ``Died`` with its exit status if it fails."""
+    """Run ``work`` as a Proxmox VE task.
+
+    Raises ``PveCommandError`` with its exit status if it fails.
+    """
     kind = task_kind(guest, verb)
     status = node.tasks.run(kind, str(guest.vmid), ROOT, work, _print)
     if status.startswith("WARNINGS: "):
         _print(f"Task finished with {status.removeprefix('WARNINGS: ')} warning(s)!")
     elif status != OK:
-        raise Died(status)
+        raise PveCommandError(status)
 
 
 def _print(line: str) -> None:
@@ -100,7 +103,7 @@ def _shut_down_guest(node: FakeProxmoxNode, guest: GuestId, options: Options) ->
 
 def _reboot_guest(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     if not vitals_of(node, guest).running:
-        raise Died(f"VM {guest.vmid} not running")
+        raise PveCommandError(f"VM {guest.vmid} not running")
     run_as_task(node, guest, "shutdown", shutdown(node, guest, timeout_s=options.timeout))
     run_as_task(node, guest, "start", start(node, guest))
 
@@ -129,7 +132,7 @@ def parse_options(options: Options) -> dict[str, str]:
 def _set_options(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     given = parse_options(options)
     if not given:
-        raise Died("no options specified")
+        raise PveCommandError("no options specified")
     shown = " ".join(f"-{key} {value}" for key, value in given.items())
     print(f"update {guest.title}: {shown}", flush=True)
     delete = frozenset(given.pop("delete", "").replace(",", " ").split())

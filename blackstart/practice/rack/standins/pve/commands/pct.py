@@ -6,7 +6,7 @@ import sys
 from collections.abc import Mapping
 
 from ..configchange import require_valid_values
-from ..errors import Died
+from ..errors import PveCommandError
 from ..guests import GuestId
 from ..node import FakeProxmoxNode
 from ..power import vitals_of
@@ -37,10 +37,10 @@ def _restore_container(node: FakeProxmoxNode, guest: GuestId, options: Options) 
 def _exec_in_container(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     """Run ``pct exec -- COMMAND`` with our standard input, and exit with its exit code."""
     if not vitals_of(node, guest).running:
-        raise Died(f"container '{guest.vmid}' not running!")
+        raise PveCommandError(f"container '{guest.vmid}' not running!")
     ended = node.runtime.execute(guest.vmid, options.changes[1:], EXEC_S, None)
     if isinstance(ended, UnfinishedGuestCommand):
-        raise Died(f"this stand-in waits for {EXEC_S} s at most")
+        raise PveCommandError(f"this stand-in waits for {EXEC_S} s at most")
     write_raw_output(ended.output, sys.stdout)
     write_raw_output(ended.errors, sys.stderr)
     sys.exit(ended.exit_code)

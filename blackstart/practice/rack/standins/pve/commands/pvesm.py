@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from ..errors import Died
+from ..errors import PveCommandError
 from ..layout import PveNodePaths
 from ..sections import PveConfigSection
 from ..storage import PveStorageManager
@@ -30,7 +30,7 @@ def main(arguments: list[str]) -> int:
             _print_status(storage, options.storage)
         else:
             _print_volumes(storage, options)
-    except Died as error:
+    except PveCommandError as error:
         print(error.text, file=sys.stderr)
         return FAILED
     return 0

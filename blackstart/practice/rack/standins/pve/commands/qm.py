@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from .. import agent
 from ..configchange import require_valid_values
-from ..errors import BadParameters, Died
+from ..errors import BadParameters, PveCommandError
 from ..guests import GuestId
 from ..guestviews import guest_list_row
 from ..node import FakeProxmoxNode
@@ -33,14 +33,14 @@ def _restore_vm(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None
     given = parse_options(options)
     archive, store = given.pop("archive", ""), given.pop("storage", "local")
     if not archive:
-        raise Died("this stand-in creates no guest without a backup")
+        raise PveCommandError("this stand-in creates no guest without a backup")
     require_valid_values("qemu", given)
     run_as_task(node, guest, "restore", restore(node, guest, archive, store, given))
 
 
 def _query_agent(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None:
     if options.changes != ["network-get-interfaces"]:
-        raise Died(f"this stand-in's agent does not know {' '.join(options.changes)}")
+        raise PveCommandError(f"this stand-in's agent does not know {' '.join(options.changes)}")
     _print_json(agent.interfaces(node, guest))
 
 
@@ -56,12 +56,12 @@ def _exec_in_vm(node: FakeProxmoxNode, guest: GuestId, options: Options) -> None
     timeout_s = int(given.pop("timeout", EXEC_S)) or UNLIMITED_S
     passed = given.pop("pass-stdin", "0") == "1"
     if given:
-        raise Died(f"this stand-in does not know --{', --'.join(given)}")
+        raise PveCommandError(f"this stand-in does not know --{', --'.join(given)}")
     if not words:
         raise BadParameters({"extra-args": "No command given"})
     stdin = sys.stdin.buffer.read(STDIN_BYTES + 1) if passed else b""
     if len(stdin) > STDIN_BYTES:
-        raise Died("'input-data' (STDIN) is limited to 1 MiB, aborting")
+        raise PveCommandError("'input-data' (STDIN) is limited to 1 MiB, aborting")
     answer = agent.execute(node, guest, words, timeout_s, stdin)
     if "exited" not in answer:
         print("timeout reached, returning pid", file=sys.stderr)

@@ -12,7 +12,7 @@ from typing import Any
 
 from .. import agent
 from ..configkeys import GuestKind
-from ..errors import Died
+from ..errors import PveCommandError
 from ..guests import GuestId
 from ..guestviews import current_status_json
 from ..power import Work, reboot, shutdown, start, stop, task_kind, vitals_of
@@ -66,7 +66,7 @@ def _shutdown_task(call: PveApiRequest, guest: GuestId, timeout_s: int | None) -
 
 def _reboot_task(call: PveApiRequest, guest: GuestId, timeout_s: int | None) -> Work:
     if not vitals_of(call.node, guest).running:
-        raise Died(f"VM {guest.vmid} not running")
+        raise PveCommandError(f"VM {guest.vmid} not running")
     return reboot(call.node, guest, timeout_s=timeout_s)
 
 

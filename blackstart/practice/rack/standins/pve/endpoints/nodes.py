@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from .. import hoststats
-from ..errors import Died
+from ..errors import PveCommandError
 from ..routing import PveApiRequest, PveRoute
 
 UNITS = (
@@ -101,7 +101,7 @@ def _list_services(call: PveApiRequest) -> list[Entry]:
             check=True,
         ).stdout
     except (OSError, subprocess.SubprocessError) as error:
-        raise Died(f"unable to get the state of services - {error}") from error
+        raise PveCommandError(f"unable to get the state of services - {error}") from error
     blocks = answer.strip().split("\n\n")
     return [_service_json(name, block) for name, block in zip(UNITS, blocks, strict=False)]
 

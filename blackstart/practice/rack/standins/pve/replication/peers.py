@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from ..broadcast import ClusterStatusBroadcaster
-from ..errors import Died
+from ..errors import PveCommandError
 from .corosync import CorosyncNode
 from .replica import EtcPveReplica
 
@@ -28,7 +28,7 @@ IDLE_TIMEOUT_S = 10
 ANSWER_TIMEOUT_S = 5
 MAX_MESSAGE_BYTES = 32 * 1024 * 1024
 _NO_CHECK_TIME = 0x200000  # X509_V_FLAG_NO_CHECK_TIME, X509_VERIFY_PARAM_set_flags(3)
-_FAILURES = (OSError, EOFError, TimeoutError, Died, ValueError, KeyError, TypeError)
+_FAILURES = (OSError, EOFError, TimeoutError, PveCommandError, ValueError, KeyError, TypeError)
 """Errors from the network, a full disk or an invalid message: logged, and tried again."""
 
 

@@ -62,7 +62,7 @@ class EtcPveReplicaDirectory:
         return {path: text for path, (_, text) in seen.items()}
 
     def write(self, path: str, text: str | None) -> None:
-        """Write or delete a file, durably; raises ``Died`` or ``OSError``."""
+        """Write or delete a file, durably; raises ``PveCommandError`` or ``OSError``."""
         target = self._root / path
         if text is None:
             target.unlink(missing_ok=True)
