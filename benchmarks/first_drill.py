@@ -9,7 +9,6 @@ an idle computer, one after the other, with the same ``BLACKSTART_SLOWNESS``.
 
 from __future__ import annotations
 
-import argparse
 import re
 import subprocess
 import sys
@@ -19,7 +18,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-import results
+import versions
 
 from blackstart.drivers.time import every
 
@@ -43,8 +42,6 @@ def resident_mib(pid: str) -> float:
 
 def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
     """Run a command that must pass, and print its output with the time of each line."""
-    git = ["git", "rev-parse", "--short=8", "HEAD"]
-    revision = subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
     began, memory, lines = time.monotonic(), [0.0], [(0.0, "")]
     with (
         subprocess.Popen(
@@ -58,7 +55,6 @@ def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
     if process.returncode:
         sys.exit(f"the command exited with {process.returncode}")
     return {
-        "revision": revision,
         "total_s": round(lines[-1][0]),
         "first_verdict_s": round(next(at for at, text in lines if re.match(VERDICT, text))),
         "before_s": seconds_between(lines, DRILL, INJECTION),
@@ -77,19 +73,5 @@ def seconds_between(lines: Sequence[tuple[float, str]], start: str, end: str) ->
     return round(sum(ends) - sum(starts))
 
 
-def main() -> None:
-    """Measure the command, and store the result beside the other version's."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
-    parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
-    parser.add_argument("command", nargs=argparse.REMAINDER)
-    options = parser.parse_args()
-    if not options.command:
-        parser.error("COMMAND is missing")
-    run = measure(options.command, options.directory)
-    part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
-    results.keep(NAME, results.earlier(NAME, other) | {part: run}, {})
-
-
 if __name__ == "__main__":
-    main()
+    versions.main(NAME, __doc__, measure)

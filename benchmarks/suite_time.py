@@ -9,7 +9,6 @@ versions back to back on an idle computer.
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 import subprocess
@@ -19,7 +18,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import results
+import versions
 
 NAME = "suite_time"
 PYTEST_SUMMARY = re.compile(r"(?P<passed>\d+) passed.* in (?P<seconds>[\d.]+)s")
@@ -27,8 +26,6 @@ PYTEST_SUMMARY = re.compile(r"(?P<passed>\d+) passed.* in (?P<seconds>[\d.]+)s")
 
 def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
     """Run a test command that must pass, and print its output."""
-    git = ["git", "rev-parse", "--short=8", "HEAD"]
-    revision = subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
     began, summary = time.monotonic(), None
     with subprocess.Popen(
         command, cwd=directory, stdout=subprocess.PIPE, text=True, errors="replace"
@@ -44,7 +41,6 @@ def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
         sys.exit("the command printed no pytest summary")
     times = os.times()
     return {
-        "revision": revision,
         "passed": int(summary["passed"]),
         "total_s": round(time.monotonic() - began, 1),
         "pytest_s": float(summary["seconds"]),
@@ -52,19 +48,5 @@ def measure(command: Sequence[str], directory: Path) -> dict[str, Any]:
     }
 
 
-def main() -> None:
-    """Measure the command, and store the result beside the other version's."""
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
-    parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
-    parser.add_argument("command", nargs=argparse.REMAINDER)
-    options = parser.parse_args()
-    if not options.command:
-        parser.error("COMMAND is missing")
-    run = measure(options.command, options.directory)
-    part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
-    results.keep(NAME, results.earlier(NAME, other) | {part: run}, {})
-
-
 if __name__ == "__main__":
-    main()
+    versions.main(NAME, __doc__, measure)

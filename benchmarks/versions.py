@@ -1,0 +1,29 @@
+"""Run a benchmark that measures one command, in this version or in an earlier one."""
+
+from __future__ import annotations
+
+import argparse
+import subprocess
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+import results
+
+
+def main(
+    name: str, description: str, measure: Callable[[Sequence[str], Path], dict[str, Any]]
+) -> None:
+    """Measure the command, and store the result beside the other version's."""
+    parser = argparse.ArgumentParser(description=description)
+    parser.add_argument("--baseline", action="store_true", help="measure the earlier version")
+    parser.add_argument("--directory", type=Path, default=Path(), help="where COMMAND starts")
+    parser.add_argument("command", nargs=argparse.REMAINDER)
+    options = parser.parse_args()
+    if not options.command:
+        parser.error("COMMAND is missing")
+    git = ["git", "rev-parse", "--short=8", "HEAD"]
+    revision = subprocess.check_output(git, cwd=options.directory, text=True, timeout=60).strip()
+    run = {"revision": revision, **measure(options.command, options.directory)}
+    part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
+    results.keep(name, results.earlier(name, other) | {part: run}, {})
