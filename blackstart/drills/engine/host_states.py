@@ -42,7 +42,7 @@ from blackstart.observe.hoststate.kubernetes.views import describe_unread_pods
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import PAUSE_S, READ_S, HostStateReader
+from blackstart.observe.hoststate.read import PAUSE_S, READ_S, HostStateReader, baseline_pause_s
 from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
@@ -91,12 +91,12 @@ class DrillHostStates:
             )
         )
         steady, continued = self._reuse_last_reads(previous or PreviousDrillFactsCache())
-        known = continued | steady
+        known, began = continued | steady, self.site.clock.monotonic()
         first = known | self._each(
             {name: reader.read for name, reader in self._readers.items() if name not in known}
         )
         if first.keys() - steady.keys():
-            self.site.clock.sleep(PAUSE_S)
+            self.site.clock.sleep(baseline_pause_s(self.site.clock.monotonic() - began))
         second = steady | self._each(
             {
                 name: partial(self._read_baseline, name, state)

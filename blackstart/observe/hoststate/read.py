@@ -50,7 +50,10 @@ MAX_BYTES = 4 << 20
 TOKEN = "system-state"  # noqa: S105 - it marks sections
 REQUEST_S = paced(4.0)
 PAUSE_S = 2.0
-"""The least time between the two reads of a baseline."""
+"""The pause between the two reads of a baseline, on a host with the usual speed."""
+USUAL_READ_S = 1.0
+SLOW_SCRIPT_S = 3.0
+"""A host that needs this long for the script would need as long again to compile the agent."""
 EVERYTHING = frozenset(subject.name for subject in SUBJECTS)
 RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
 """The parts that a fault or a boot can change."""
@@ -108,6 +111,11 @@ def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observe
         return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")
 
 
+def baseline_pause_s(first_read_s: float) -> float:
+    """Return the pause before a baseline's second read. A slow first read counts towards it."""
+    return min(max(PAUSE_S + USUAL_READ_S - first_read_s, 0.0), PAUSE_S)
+
+
 def load_custom_scripts(options: Comparing) -> dict[str, str]:
     """Return the scripts of the inventory's own subjects. Raises ``UsageError``."""
     return {
@@ -153,8 +161,8 @@ class HostStateReader:
         ``first`` is the first of the two reads, if the caller has made it already.
         """
         if first is None:
-            first = self.read()
-            time.sleep(PAUSE_S)
+            began, first = time.monotonic(), self.read()
+            time.sleep(baseline_pause_s(time.monotonic() - began))
         return without_variation(first, self._read_again(first))
 
     def _read_again(self, first: HostState) -> HostState:
@@ -193,7 +201,10 @@ class HostStateReader:
         earlier: HostState | None,
         held: Mapping[str, ServiceProbeExchange],
     ) -> HostState:
+        began = time.monotonic()
         state, is_node = self._run_script(baseline, earlier)
+        if self.has_python and time.monotonic() - began >= SLOW_SCRIPT_S:
+            self._agent.precompile()
         node = KubernetesReadResult()
         if is_node:
             node = self._node.read(self.runner, self.host, state, _questions_to_repeat(baseline))
@@ -204,6 +215,7 @@ class HostStateReader:
         request = self._request(state, baseline, earlier, held) | node.request
         if "clients" in self.parts:
             request["clients"] = self._request_for_clients(state, baseline)
+            request["clients"]["without_dns"] = _clients_without_dns(earlier)
         report = self._agent.run(self.runner, self.host, request) if self.has_python else NO_PYTHON
         parts = _parse(deep, HostScriptOutput({}, report))
         if (answers := parts.get("answers")) is not None and answers.known:
@@ -345,6 +357,16 @@ def _leading_time(output: HostScriptOutput, section: str) -> int:
 
 def _refused_names(state: HostState | None) -> dict[str, tuple[str, ...]]:
     return dict(state.clients.value.refused) if state and state.clients.value else {}
+
+
+def _clients_without_dns(state: HostState | None) -> list[str]:
+    """Return the clients whose queries all timed out."""
+    clients = state.clients.value.clients if state and state.clients.value else {}
+    return [
+        key
+        for key, client in clients.items()
+        if {result for own in client.replies.values() for result in own.values()} == {TIMED_OUT}
+    ]
 
 
 def _exchanges(state: HostState | None) -> Mapping[str, ServiceProbeExchange]:

@@ -88,10 +88,12 @@ class NetworkNamespace:
 
     Attributes:
         replies: The result of each query so far, by server and name.
+        query_timeout_s: How long a query waits for its reply.
     """
 
     def __init__(self, pid: int, limits: SharedDnsQueryLimits) -> None:
         self.pid, self.limits = pid, limits
+        self.query_timeout_s = limits.timeout_s
         self.replies: dict[str, dict[str, str]] = {}
         self._addresses: dict[tuple[str, str], list[str]] = {}
         self._locks: dict[str, threading.RLock] = {}
@@ -123,7 +125,7 @@ class NetworkNamespace:
             return NOT_SENT
         enter_network(self.pid)
         question = {"protocol": "dns", "address": server, "port": 53, "name": name, "path": kind}
-        timeout_s = limits.timeout_s / 3 if name == LOCAL_NAME else limits.timeout_s
+        timeout_s = self.query_timeout_s / 3 if name == LOCAL_NAME else self.query_timeout_s
         reply = ask(question | {"wants_addresses": True}, DirectSocketTransport(), timeout_s)
         if reply.get("refused") and not (is_loopback(server) or server in limits.own):
             limits.refused.setdefault(server, []).append(name)

@@ -92,11 +92,21 @@ class ConnectivityTestPlanner:
     def plan(self, remote: Sequence[str]) -> list[EquivalentNetworkClients]:
         """Return the groups, beginning with the host. ``remote`` are its present peers."""
         groups = self._group_clients()
+        self._shorten_timeouts(groups)
         if self.earlier:
             self._repeat_targets(groups)
         else:
             self._choose_targets(groups, remote)
         return groups
+
+    def _shorten_timeouts(self, groups: Sequence[EquivalentNetworkClients]) -> None:
+        """Wait only briefly in a namespace whose clients had no DNS, and so cannot lose it."""
+        without_dns = {*self.request["without_dns"]}
+        with_dns = {group.resolver.namespace for group in groups if {*group.members} - without_dns}
+        if with_dns:  # the host repeats their failed queries, to find the cause
+            with_dns.add(self.host)
+        for namespace in {group.resolver.namespace for group in groups} - with_dns:
+            namespace.query_timeout_s /= 8
 
     def _group_clients(self) -> list[EquivalentNetworkClients]:
         groups = {

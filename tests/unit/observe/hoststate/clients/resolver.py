@@ -1,6 +1,7 @@
 """The lab's DNS server: ``resolver.py ADDRESS...``. It logs the time of each query.
 
-It knows the names in ``/etc/zone-ADDRESS``; the words ``silent`` and ``refuse`` there apply to all.
+It knows the names in ``/etc/zone-ADDRESS``. The words ``silent``, ``slow`` and ``refuse`` there
+apply to all names.
 """
 
 import select
@@ -33,6 +34,8 @@ def serve(addresses):
                 query, client = server.recvfrom(512)
                 print(servers[server], time.monotonic(), file=log)
                 zone = Path(f"/etc/zone-{servers[server]}").read_text().split()
+                if "slow" in zone:
+                    time.sleep(0.7)
                 if "silent" not in zone:
                     server.sendto(reply_to(query, zone), client)
 

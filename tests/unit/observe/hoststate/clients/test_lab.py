@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate import read, remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.common.privileges import need_namespaces
@@ -91,6 +91,34 @@ def test_harmless_change_is_no_loss(lab, name):
 def test_containers_with_the_same_network_and_settings_share_their_queries(lab):
     watch(lab)
     assert lab.sh("cat /run/queries").count("203.0.113.53") == len(["mirror", "nas"])
+
+
+@pytest.mark.parametrize(("earlier", "is_awaited"), [("", True), ("silent", False)])
+def test_slow_resolver_is_awaited_only_by_a_client_that_had_dns(lab, earlier, is_awaited):
+    reader = HostStateReader(lab, "lab", parts=PARTS)
+    lab.sh(f"echo {earlier} >/etc/zone-203.0.113.53")
+    before = reader.read()
+    lab.sh("echo slow >/etc/zone-203.0.113.53")
+    after = reader.read(before)
+    assert (
+        after.clients.value.clients["container app2"].is_answered_by("203.0.113.53") is is_awaited
+    )
+    assert not assess("lab", before, after).losses
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_host_repeats_a_containers_query_only_if_its_error_is_new(lab, is_new):
+    reader = HostStateReader(lab, "lab", parts=PARTS)
+    working = reader.read()
+    lab.sh(": >/etc/zone-203.0.113.53")
+    after = reader.read(working if is_new else reader.read())
+    assert ("203.0.113.53" in after.clients.value.host.replies) is is_new
+
+
+def test_slow_host_is_read_with_the_precompiled_agent(lab, monkeypatch):
+    monkeypatch.setattr(read, "SLOW_SCRIPT_S", 0)
+    monkeypatch.setattr(remote, "COMMAND", remote.COMMAND.replace("compile(", "no_compiler("))
+    assert watch(lab)(": >/etc/hosts")
 
 
 def test_refused_query_is_not_repeated(lab):
