@@ -1,8 +1,8 @@
 """Errors of the rack: one sentence and its remedy, shown unchanged.
 
 RackError
-├── HostError       the host cannot run a rack, or the call is wrong (exit code 2)
-└── MachineError    a machine did not do what it was told, or not in time (exit code 1)
+├── RackPrerequisiteError  the host cannot run a rack, or the call is wrong (exit code 2)
+└── RackMachineError       a machine did not do what it was told, or not in time (exit code 1)
 """
 
 from __future__ import annotations

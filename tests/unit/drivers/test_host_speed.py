@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart import pace
+from blackstart.cli import discover_hosts
 from blackstart.drills.engine import DrillUnproven
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
@@ -18,8 +19,10 @@ from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unreachable
+from blackstart.model.hosts.survey import HostDiscoveryFacts
+from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.collect.host.state import MOUNTS
-from blackstart.observe.hoststate.read import REQUEST_S, HostStateReader
+from blackstart.observe.hoststate.read import REQUEST_S, HostStateReader, baseline_pause_s
 from blackstart.pace import MAX_HOST_FACTOR, longer_timeouts, normal_timeouts, timeout_factor
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness
@@ -104,6 +107,31 @@ def test_mounts_and_the_agent_get_the_timeouts_of_their_host(host, factor):
         HostStateReader(runner, host).read()
     assert f"timeout -k 1 {5 * factor} ls" in runner.inputs[0]
     assert json.loads(runner.inputs[-1].splitlines()[-1])["timeout_s"] == REQUEST_S * factor
+
+
+def test_discovery_reads_a_host_again_only_if_it_timed_out_and_is_slow(monkeypatch):
+    reads = []
+
+    def survey(_runner, host, *, timeout_s):
+        reads.append((host, timeout_factor(host)))
+        fact = unknown_fact("ssh", sections.CUT_OFF if timeout_factor(host) == 1 else "read again")
+        return HostDiscoveryFacts.model_construct(
+            **dict.fromkeys(HostDiscoveryFacts.model_fields, fact)
+        )
+
+    outputs = {"slow": Recorder("1 starts in 4000 ms"), "fast": Recorder("30 starts in 0 ms")}
+    ssh = SimpleNamespace(run=lambda host, *a, **k: outputs[host].run(host, *a, **k), close=list)
+    monkeypatch.setattr(discover_hosts, "SshRunner", lambda _: ssh)
+    monkeypatch.setattr(discover_hosts, "survey_host", survey)
+    hosts = dict.fromkeys(outputs, SimpleNamespace(sudo=None, libvirt=False))
+    surveys, _ = discover_hosts._survey_hosts(hosts, hosts, set(), pvesh=False, warns_of_sudo=False)
+    assert sorted(reads) == [("fast", 1), ("slow", 1), ("slow", MAX_HOST_FACTOR)]
+    assert surveys["slow"].domain.error == "read again"
+
+
+@pytest.mark.parametrize(("first_read_s", "pause_s"), [(0, 2), (1, 2), (2.5, 0.5), (30, 0)])
+def test_slow_first_read_counts_towards_the_pause_of_a_baseline(first_read_s, pause_s):
+    assert baseline_pause_s(first_read_s) == pause_s
 
 
 def test_deadline_of_several_reads_is_extended_by_the_same_factor(monkeypatch):

@@ -347,3 +347,24 @@ def test_a_plan_shows_guards_and_leaves_no_drill(pytester: pytest.Pytester) -> N
     assert result.ret == 0
     result.stdout.fnmatch_lines(["*armed: passed*"])
     assert not list(pytester.path.glob("reports/drills/*"))
+
+
+SLOW_SITE = """
+from contextlib import nullcontext
+from types import SimpleNamespace
+from blackstart.plugin.census import connect_site
+
+@pytest.fixture(autouse=True)
+def connect_to_a_slow_site(pytestconfig, inventory, monkeypatch):
+    slow = nullcontext(SimpleNamespace(slowness_notice="a1 is slow or busy"))
+    monkeypatch.setattr("blackstart.connect.wiring.connect", lambda *_, **__: slow)
+    with connect_site(pytestconfig, inventory, "drills"):
+        yield
+"""
+
+
+def test_slow_host_is_reported_once_for_all_drills(pytester):
+    pytester.makepyfile(test_slow=SERVING.format(serving="corosync") + SLOW_SITE)
+    result = run(pytester, "test_slow.py", "--arm", "lab")
+    result.assert_outcomes(passed=2)
+    assert result.stdout.str().count("a1 is slow or busy") == 1

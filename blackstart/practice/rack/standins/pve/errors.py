@@ -1,7 +1,7 @@
 """Refusals of the stand-in.
 
-Died                        500, a task's exit status, or exit code 255 of a command
-└── Refused                 any other status of the API
+PveCommandError             500, a task's exit status, or exit code 255 of a command
+└── PveHttpError            any other status of the API
     ├── BadParameters       400, with a text for each parameter
     ├── Forbidden           403
     ├── Unauthorized        401
