@@ -25,7 +25,7 @@ def twin(trial):
     Path("typed").write_text(trial.settings.passphrase("nas", "Unlock vda2:"))
 
 def checks():
-    Path("step").write_text("reading nas")
+    Path("step").write_text("reading nas\\n")
     with showing_progress(Path("step")):
         while not Path("checked").exists():
             time.sleep(0.05)
