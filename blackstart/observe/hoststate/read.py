@@ -52,8 +52,6 @@ REQUEST_S = paced(4.0)
 PAUSE_S = 2.0
 """The pause between the two reads of a baseline, on a host with the usual speed."""
 USUAL_READ_S = 1.0
-SLOW_SCRIPT_S = 3.0
-"""A host that needs this long for the script would need as long again to compile the agent."""
 EVERYTHING = frozenset(subject.name for subject in SUBJECTS)
 RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
 """The parts that a fault or a boot can change."""
@@ -201,10 +199,7 @@ class HostStateReader:
         earlier: HostState | None,
         held: Mapping[str, ServiceProbeExchange],
     ) -> HostState:
-        began = time.monotonic()
         state, is_node = self._run_script(baseline, earlier)
-        if self.has_python and time.monotonic() - began >= SLOW_SCRIPT_S:
-            self._agent.precompile()
         node = KubernetesReadResult()
         if is_node:
             node = self._node.read(self.runner, self.host, state, _questions_to_repeat(baseline))

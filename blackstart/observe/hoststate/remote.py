@@ -1,17 +1,14 @@
 """Run the agent on a host, with its source and its request on standard input.
 
 Nothing is stored on the host. A host that is slow to compile the source returns the bytecode, and
-gets that in later reads. It is never loaded here, and never sent to another host. A host that is
-known to be slow first gets this computer's bytecode, which it can run if it has the same Python.
+gets that in later reads. It is never loaded here, and never sent to another host.
 """
 
 from __future__ import annotations
 
 import base64
 import json
-import marshal
 import re
-import sys
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -38,8 +35,7 @@ _BOOTSTRAP = f"""\
 import gc; gc.disable()  # the program is short-lived, and a collection makes a fork copy its pages
 import base64, json, marshal, sys, time, types, zlib
 if sys.version_info < (3, 9): sys.exit(print("{_NO_PYTHON}"))
-program = zlib.decompress(base64.b64decode(sys.stdin.readline()))
-version = repr((sys.implementation.cache_tag, sys.version_info[3:])).encode()
+program, version = zlib.decompress(base64.b64decode(sys.stdin.readline())), sys.version.encode()
 if program.startswith(b"["):
     began = time.process_time()
     modules = [(name, compile(source, name, "exec")) for name, source in json.loads(program)]
@@ -84,35 +80,18 @@ def _sources(package: str = _PACKAGE) -> str:
     return base64.b64encode(zlib.compress(json.dumps(sources).encode())).decode()
 
 
-@cache
-def _compile_here(sources: str) -> str:
-    """Compile a program as the bootstrap would. All final releases of 3.X share their bytecode."""
-    modules = [
-        (name, compile(source, name, "exec", dont_inherit=True, optimize=0))
-        for name, source in json.loads(zlib.decompress(base64.b64decode(sources)))
-    ]
-    version = repr((sys.implementation.cache_tag, sys.version_info[3:])).encode()
-    return base64.b64encode(zlib.compress(version + marshal.dumps(modules))).decode()
-
-
 @dataclass
 class RemoteAgentRunner:
     """Runs the agent, or the program in ``package``. Use one instance for each host."""
 
     package: str = _PACKAGE
     _bytecode: str = field(default="", repr=False)
-    _has_run: bool = False
-
-    def precompile(self) -> None:
-        """Compile the program here for its first run, to spare a slow host the work."""
-        if not self._has_run:
-            self._bytecode = _compile_here(_sources(self.package))
 
     def run(
         self, runner: CommandRunner, host: str, request: Mapping[str, Any]
     ) -> dict[str, Any] | str:
         """Return the program's report, or why there is none."""
-        bytecode, self._bytecode, self._has_run = self._bytecode, "", True
+        bytecode, self._bytecode = self._bytecode, ""
         stdin = f"{bytecode or _sources(self.package)}\n{json.dumps(request)}\n"
         try:
             result = runner.run(host, COMMAND, stdin=stdin, timeout_s=TIMEOUT_S)

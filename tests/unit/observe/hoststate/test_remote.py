@@ -62,22 +62,6 @@ def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
     assert host.programs == ["bytecode", "source"]
 
 
-def test_host_with_the_same_python_runs_the_precompiled_agent(host):
-    agent = remote.RemoteAgentRunner()
-    agent.precompile()
-    assert agent.run(host, "box", {"read": 1}) == {"read": 1}
-    assert host.programs == ["bytecode"]
-
-
-def test_host_with_another_python_gets_the_precompiled_agent_only_once(host, monkeypatch):
-    monkeypatch.setattr(remote, "COMMAND", remote.COMMAND.replace("cache_tag", "name"))
-    agent = remote.RemoteAgentRunner()
-    for request in ({"read": 1}, {"read": 2}):
-        agent.precompile()
-        assert agent.run(host, "box", request) == request
-    assert host.programs == ["bytecode", "source", "source"]
-
-
 def test_damaged_agent_bytecode_is_discarded(host):
     agent = remote.RemoteAgentRunner(_bytecode="AAAA")
     assert "the reader failed" in agent.run(host, "box", {})

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate import read, remote
+from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.common.privileges import need_namespaces
@@ -113,12 +113,6 @@ def test_host_repeats_a_containers_query_only_if_its_error_is_new(lab, is_new):
     lab.sh(": >/etc/zone-203.0.113.53")
     after = reader.read(working if is_new else reader.read())
     assert ("203.0.113.53" in after.clients.value.host.replies) is is_new
-
-
-def test_slow_host_is_read_with_the_precompiled_agent(lab, monkeypatch):
-    monkeypatch.setattr(read, "SLOW_SCRIPT_S", 0)
-    monkeypatch.setattr(remote, "COMMAND", remote.COMMAND.replace("compile(", "no_compiler("))
-    assert watch(lab)(": >/etc/hosts")
 
 
 def test_refused_query_is_not_repeated(lab):
