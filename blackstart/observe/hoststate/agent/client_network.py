@@ -23,6 +23,8 @@ NOT_SENT = "not sent"
 """The result of a query that the rate limit would have delayed beyond the deadline."""
 LOCAL_NAME = "localhost"
 """A name that a resolver answers without its upstream (RFC 6761)."""
+_STUB_TIMEOUT_S = 3.0
+"""A stub that fails this late has waited in vain for its upstream. Docker's waits for 4 s."""
 _WINDOW_S = 1.05
 """One second, and a margin for queries that are delayed on their way."""
 _RTM_NEWROUTE, _RTM_GETROUTE = 24, 26
@@ -126,7 +128,11 @@ class NetworkNamespace:
         enter_network(self.pid)
         question = {"protocol": "dns", "address": server, "port": 53, "name": name, "path": kind}
         timeout_s = self.query_timeout_s / 3 if name == LOCAL_NAME else self.query_timeout_s
+        sent_at = time.monotonic()
         reply = ask(question | {"wants_addresses": True}, DirectSocketTransport(), timeout_s)
+        is_late = time.monotonic() - sent_at >= _STUB_TIMEOUT_S
+        if is_late and upstreams and is_loopback(server) and reply.get("result") == "SERVFAIL":
+            return TIMED_OUT  # the result on a host whose timeouts are not extended
         if reply.get("refused") and not (is_loopback(server) or server in limits.own):
             limits.refused.setdefault(server, []).append(name)
         self._addresses[server, name] = reply.get("addresses", [])

@@ -209,6 +209,29 @@ def test_resolver_gets_five_queries_a_second_until_the_deadline(monkeypatch):
     assert sent == [0] * 5 + [1] * 5
 
 
+@pytest.mark.parametrize(
+    ("server", "delay_s", "result", "queries"),
+    [
+        ("127.0.0.11", 4, "timed out", 2),
+        ("127.0.0.11", 0, "SERVFAIL", 4),
+        (ROUTER, 4, "SERVFAIL", 4),
+    ],
+)
+def test_stub_that_times_out_on_its_upstream_is_not_queried_for_each_name(
+    monkeypatch, server, delay_s, result, queries
+):
+    delays = []
+    monkeypatch.setattr(client_network, "time", SimpleNamespace(monotonic=lambda: sum(delays)))
+    monkeypatch.setattr(client_network, "enter_network", lambda _: None)
+    monkeypatch.setattr(
+        client_network, "ask", lambda *_: delays.append(delay_s) or {"result": "SERVFAIL"}
+    )
+    limits = client_network.SharedDnsQueryLimits(6, 60, (), {})
+    namespace = client_network.NetworkNamespace(1, limits)
+    assert {namespace.query(server, name, ["203.0.113.53"])[0] for name in "abcd"} == {result}
+    assert len(delays) == queries
+
+
 def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
     for directory, text in {
         "a": "url: http://nas.lan/x",
