@@ -18,6 +18,7 @@ from typing import Any
 from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.faults.reboot import LOOK
+from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drills.safety.journal import journals, read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.loader.inventory import load
@@ -32,8 +33,7 @@ from tests.support.rack.drills import INVENTORY
 
 GRACE_S = 10.0
 UNIT_START_S = 15.0
-"""What a dead-man may take for each start of a unit: Docker is started once its containers run. And
-for each copy of a guest, which a unit destroys."""
+"""The time that a dead-man timer may take to start one service, or to destroy one guest's copy."""
 LOOKS_AT_ONCE = 4
 LOOK_S = 60.0
 UNHEARD = 255
@@ -254,7 +254,8 @@ def allowed_s(plan: FaultPlan, inventory: Inventory) -> float:
     allowed = 0.0 if plan.deadman is None else plan.deadman.lease_s + slowness * GRACE_S
     starts = sum(isinstance(action, StartGuestStep) for action in plan.undo)
     allowed += slowness * GUEST_START_S * starts
-    units = sum(isinstance(it, StartUnitStep | DestroyRestoredGuestStep) for it in plan.undo)
+    slow_steps = (StartUnitStep, RestoreServiceStep, DestroyRestoredGuestStep)
+    units = sum(isinstance(action, slow_steps) for action in plan.undo)
     allowed += slowness * UNIT_START_S * units
     for action in plan.undo:
         if isinstance(action, RedeployComposeProjectStep):
