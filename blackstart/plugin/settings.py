@@ -35,7 +35,8 @@ def read_settings(options: Iterable[str]) -> Mapping[str, Value]:
     from blackstart.model.faults.settings import parse_settings
 
     try:
-        return parse_settings(options)
+        # pytest 8 repeats the options of a plugin that was passed to pytest.main().
+        return parse_settings(dict.fromkeys(options))
     except ValueError as error:
         raise UsageError(str(error)) from None
 
