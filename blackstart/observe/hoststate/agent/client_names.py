@@ -99,7 +99,9 @@ class ClientDnsResolver:
         """Query one server. An engine's resolver does not forward an ``is_local`` name."""
         upstreams = self.settings["upstreams"]
         is_forwarded = not is_local and server not in upstreams
-        return self.namespace.query(server, name, upstreams if is_forwarded else ())
+        return self.namespace.query(
+            server, name, upstreams if is_forwarded else (), is_local=is_local
+        )
 
     def look_up(self, name: str, *, is_local: bool = False) -> Json:
         """Return the ``addresses`` of a name, or the ``error``, from /etc/hosts and DNS."""

@@ -100,15 +100,18 @@ class NetworkNamespace:
         self._addresses: dict[tuple[str, str], list[str]] = {}
         self._locks: dict[str, threading.RLock] = {}
 
-    def query(self, server: str, name: str, upstreams: Sequence[str] = ()) -> tuple[str, list[str]]:
+    def query(
+        self, server: str, name: str, upstreams: Sequence[str] = (), *, is_local: bool = False
+    ) -> tuple[str, list[str]]:
         """Return a server's result and addresses for a name, which is sent at most once.
 
-        The query also counts for the ``upstreams`` to which a stub may pass it.
+        The query also counts for the ``upstreams`` to which a stub may pass it. A stub answers an
+        ``is_local`` name by itself, so that is sent even if all other queries have timed out.
         """
         with self._locks.setdefault(server, threading.RLock()):
             replies = self.replies.setdefault(server, {})
             if name not in replies:
-                is_dead = LOCAL_NAME in replies and {*replies.values()} == {TIMED_OUT}
+                is_dead = not is_local and replies.get(LOCAL_NAME) == TIMED_OUT
                 replies[name] = TIMED_OUT if is_dead else self._send(server, name, "A", upstreams)
                 if replies[name] == "NOERROR without a record":
                     replies[name] = self._send(server, name, "AAAA", upstreams)

@@ -10,12 +10,17 @@ import pytest
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.agent import client_network
+from blackstart.observe.hoststate.agent.client_names import ClientDnsResolver
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.clients.model import HostConnectivityState, HostInterface
+from blackstart.observe.hoststate.clients.model import (
+    DnsResolverSettings,
+    HostConnectivityState,
+    HostInterface,
+)
 from blackstart.observe.hoststate.clients.repairs import restore_mtu
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.compare import compare
@@ -230,6 +235,21 @@ def test_stub_that_times_out_on_its_upstream_is_not_queried_for_each_name(
     namespace = client_network.NetworkNamespace(1, limits)
     assert {namespace.query(server, name, ["203.0.113.53"])[0] for name in "abcd"} == {result}
     assert len(delays) == queries
+
+
+def test_other_container_is_resolved_although_the_engines_upstream_is_dead(monkeypatch):
+    replies = {"db": {"result": "NOERROR", "addresses": ["172.18.0.3"]}}
+    monkeypatch.setattr(client_network, "enter_network", lambda _: None)
+    monkeypatch.setattr(
+        client_network, "ask", lambda query, *_: replies.get(query["name"], {"error": "timed out"})
+    )
+    namespace = client_network.NetworkNamespace(
+        1, client_network.SharedDnsQueryLimits(1, 9, (), {})
+    )
+    settings = DnsResolverSettings(servers=("127.0.0.11",), upstreams=(ROUTER,)).model_dump()
+    resolver = ClientDnsResolver(namespace, settings, {})
+    assert resolver.look_up("mirror.example.org") == {"error": "timed out"}
+    assert resolver.look_up("db", is_local=True) == {"addresses": ["172.18.0.3"]}
 
 
 def test_names_are_found_in_a_services_files_unless_excluded(tmp_path):
