@@ -209,8 +209,7 @@ class HostStateReader:
             return state
         request = self._request(state, baseline, earlier, held) | node.request
         if "clients" in self.parts:
-            request["clients"] = self._request_for_clients(state, baseline)
-            request["clients"]["without_dns"] = _clients_without_dns(earlier)
+            request["clients"] = self._request_for_clients(state, baseline, earlier)
         report = self._agent.run(self.runner, self.host, request) if self.has_python else NO_PYTHON
         parts = _parse(deep, HostScriptOutput({}, report))
         if (answers := parts.get("answers")) is not None and answers.known:
@@ -306,10 +305,13 @@ class HostStateReader:
             "groups": groups_by_owner(baseline),
         }
 
-    def _request_for_clients(self, state: HostState, baseline: HostState | None) -> dict[str, Any]:
-        earlier = baseline.clients.value if baseline else None
+    def _request_for_clients(
+        self, state: HostState, baseline: HostState | None, earlier: HostState | None
+    ) -> dict[str, Any]:
+        clients = baseline.clients.value if baseline else None
         return {
-            "earlier": earlier.model_dump(exclude={"bindings", "links"}) if earlier else None,
+            "earlier": clients.model_dump(exclude={"bindings", "links"}) if clients else None,
+            "without_dns": _clients_without_dns(earlier),
             "names": self.site_names[:1],
             "networks": [*(state.addresses.value or ())],
             "routes": routed_networks(state),

@@ -54,7 +54,7 @@ def missing_packages() -> list[str]:
 
 
 def require_installable_packages() -> None:
-    """Raise ``RackPrerequisiteError`` if packages are missing and there is no apt-get."""
+    """Raise ``RackPrerequisiteError`` if packages are missing and apt-get is not installed."""
     if shutil.which("apt-get") is None and (lacking := missing_packages()):
         raise RackPrerequisiteError(
             f"this computer lacks these packages (Debian's names): {' '.join(lacking)}",
