@@ -9,12 +9,12 @@ from collections.abc import Iterable
 from shlex import quote
 
 from blackstart.model.results.fixes import (
-    COMMENT,
     DAEMON_RELOAD_COMMAND,
     EDITOR_COMMAND,
     add_drop_in_command,
     append_lines_command,
-    split_comment,
+    join_fixes,
+    with_shell_comment,
 )
 from blackstart.model.values.located import FileLocation
 
@@ -28,11 +28,6 @@ __all__ = [
     "join_fixes",
     "with_shell_comment",
 ]
-
-
-def with_shell_comment(command: str, note: str) -> str:
-    """Append an instruction to a command, as a shell comment on the same line."""
-    return f"{command}{COMMENT}{' '.join(note.split())}" if note else command
 
 
 def edit_file_command(place: str | FileLocation, note: str, *, then: str = "") -> str:
@@ -51,14 +46,3 @@ def edit_lines_command(lines: Iterable[FileLocation], note: str, *, then: str = 
     for line in lines:
         first.setdefault(line.file, line)
     return join_fixes(edit_file_command(it, note, then=then) for it in first.values())
-
-
-def join_fixes(fixes: Iterable[str]) -> str:
-    """Join fixes without duplicates. All comments go last, so that none hides a command."""
-    commands: list[str] = []
-    notes: list[str] = []
-    for fix in filter(None, fixes):
-        command, note = split_comment(fix)
-        commands.append(command)
-        notes += filter(None, [note])
-    return with_shell_comment("; ".join(dict.fromkeys(commands)), "; ".join(dict.fromkeys(notes)))

@@ -16,6 +16,7 @@ from pydantic import TypeAdapter, model_validator
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.model.values.observed import Record
@@ -99,7 +100,7 @@ def _identifiers(text: str) -> list[str]:
     return _IDENTIFIER.findall(text)
 
 
-class Finding(Record):
+class Finding(RecordWithFix):
     """The result of one check on one target, with its evidence and fix.
 
     Attributes:

@@ -1,100 +1,281 @@
-"""Build fixes, and decide whether one is printed as ``fix:`` or as ``inspect:``.
+"""The ``Fix`` record: a finding's suggestion, and whether it is a ``fix:`` or an ``inspect:``.
 
-A fix is a command line that can be pasted, and that changes something. Everything else is labelled
-``inspect``: prose, commands that only read, an editor, a placeholder, and commands that can split a
-cluster or destroy data. The label depends only on the text, so stored findings get it too.
-
-The text cannot show whether a command's effect survives a boot. Pass one whose effect does not
-through ``until_next_boot``.
+Code that suggests a change creates it from a ``FixKind`` in ``blackstart.model.repairs``.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
-from enum import IntEnum
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Any
+
+from blackstart.model.results import fix_text
+from blackstart.model.results.fix_text import split_comment
 
 FIX, INSPECT = "fix", "inspect"
-COMMENT = "  # "
-EDITOR_COMMAND = "${EDITOR:-vi}"
+COMMENT = fix_text.COMMENT
+EDITOR_COMMAND = fix_text.EDITOR_COMMAND
 DAEMON_RELOAD_COMMAND = "systemctl daemon-reload"
 RETRY_SETTINGS = (
     *("[Unit]", "StartLimitIntervalSec=0"),
     *("[Service]", "Restart=on-failure", "RestartPreventExitStatus=", "RestartSec=10"),
 )
 """The drop-in that makes a service repeat its start until that succeeds."""
-QUOTED = r"""'[^']*'|"(?:\\.|[^"\\])*\""""
-_READERS = """
-    ausearch du findmnt grep head ifquery ip6tables-save iptables-save journalctl ldd ls lsblk lvs
-    namei ps ss sshd systemd-analyze unshare
-""".split()  # noqa: SIM905
-_WRITERS = """
-    apt apt-get apt-mark bootctl btrfs chmod chown cp crontab cryptsetup dkms dnf docker
-    docker-compose dpkg dracut e2fsck efibootmgr ethtool exportfs firewall-cmd groupadd grub-install
-    grub-mkconfig grub-set-default grubby ha-manager hostnamectl ifdown ifreload ifup incus ip
-    ip6tables iptables iptables-restore iscsiadm k0s k3s ln loginctl lvchange lvconvert lvextend
-    mdadm microk8s mkdir modprobe mv netfilter-persistent netplan networkctl nft nmcli passwd pct
-    podman proxmox-boot-tool pvecm pvenode pvesh pvesm pvesr pveum qm resolvconf resolvectl
-    restorecon rm runuser sed setenforce setfacl setsebool snap swapon sysctl systemctl
-    systemd-tmpfiles timedatectl touch tune2fs ufw umount update-grub update-initramfs useradd
-    usermod vgchange virsh virt-xml vzdump wg wg-quick zfs zpool python3
-    ipset
-""".split()  # noqa: SIM905
-ROOT_PROGRAMS = (*_READERS, *_WRITERS, "echo", "printf")
-"""The programs that need sudo. A program that this module does not list counts as prose."""
-_NEUTRAL = {*_READERS, "cat", "cd", "df", "echo", "export", "printf", "sleep", "test", "true"}
-_CHANGING = {*_WRITERS, "blackstart", "kubectl", "mount", "tee"}
-
-_COMMANDS = re.compile(rf"(?:{QUOTED}|(?!{COMMENT}).)*", re.DOTALL)
-_STEP = re.compile(rf"(?:{QUOTED}|>&|[^;&|\n])+")
-_PLACE = re.compile(r"(?:^|(?<=; ))(on (?:a server|each node|[\w.-]+)): ")
-_PREFIX = re.compile(r"^(?:sudo |\w+=\S* |\S*/(?=[\w.-]+ )|python[\d.]* -m )+")
-_PROSE = re.compile(r"[,:] | \(| (?:and|or|the|then|it)(?: |$)|\.\.\.")
-_PLACEHOLDER = re.compile(
-    r"(?<![\w.])(?<!DOCKER-)(?:ADDRESS|CONTAINER|DEVICE|DISK|FILE|GROUP|ID|JOB|KEY|NAME|OLD|PATH"
-    r"|RELEASE|SIZE|STORE|UNIT|USER|VMID)(?![\w=])"
-)
-_ONLY_READS = re.compile(
-    r"ip (?!.* (?:add|del|delete|set|replace|change) )"
-    r"|ip6?tables .*-[nv]*[SL]\b|exportfs -v|zpool import$|sysctl [\w.]+$|crontab .*-l"
-    r"|(?!dracut)\w+$"
-    r"|(?:qm|pct) config |\w+ explain |.* --(?:detail|show|list|get|query)\b"
-    r"|apt-get -s|sed -n|nft -c|.* --(?:assumeno|dry-run|test|verify)\b"
-)
-_VERB = re.compile(
-    r" (?:(?P<reads>cat|check|describe|dumpxml|get|info|inspect|list[\w-]*|logs|ls|ps|show|status)"
-    r"|add|disable|enable|restart|set|start|unmask|up|update)(?= |$)"
-)
-_NEEDS_JUDGEMENT = re.compile(
-    r"(?:pvecm) (?:e|expected) |pc\.bootstrap|force-new-cluster|cluster-reset"
-    r"|\bpromote\b|pg_promote|(?i:of no one)"
-    r"|^(?:systemctl|virsh|k3s|kubectl)\b.* edit |^(?:zfs|zpool|qm|pct) destroy|^rm -\w*r"
-    r"|^passwd |^(?:qm|pct|incus|virsh)\b.* (?:console|terminal) |[ -]prune\b"
-)
-_UNFINISHED = re.compile(r"then: |then find out| first\b|^correct ")
-"""Matches a comment that leaves a part of the repair to the owner."""
-_STARTS = re.compile(
-    r"(?:mount|umount|modprobe|sleep) |(?!printf|echo).* (?:(?:re)?start|stop|resume|reset-failed) "
-)
 _AT_END = (
     re.compile(rf"(.*); (?:{FIX}|{INSPECT}): (.+)", re.DOTALL),
     re.compile(r"(.*?); (on (?:a server|[\w.-]+): .+)", re.DOTALL),  # as stored up to 0.5.0
 )
 
 
-class _FixCommandEffect(IntEnum):
-    """What pasting a command does. A command line has the highest effect of its steps."""
+class FixEffect(StrEnum):
+    """What pasting a suggestion achieves. ``ADVICE`` leaves some or all work to the owner."""
 
-    READS = 0
-    CHANGES = 1
-    UNUSABLE = 2
+    PERSISTENT = "persistent"
+    TEMPORARY = "temporary"
+    ADVICE = "advice"
 
 
-def split_comment(fix: str) -> tuple[str, str]:
-    """Return the commands of a fix, and the shell comment that follows them."""
-    end = match.end() if (match := _COMMANDS.match(fix)) else len(fix)
-    return fix[:end], fix[end:].removeprefix(COMMENT)
+@dataclass(frozen=True, slots=True)
+class FixCommand:
+    """One shell command of a fix.
+
+    Attributes:
+        needs_root: Whether it needs sudo. ``None`` marks parsed text, which may be prose.
+        is_independent: Whether it runs even if the previous command has failed.
+    """
+
+    text: str
+    needs_root: bool | None = True
+    is_independent: bool = False
+
+    def with_sudo(self) -> FixCommand:
+        """Return the command for a login other than root."""
+        if self.needs_root is None:
+            return replace(self, text=fix_text.add_sudo(self.text))
+        if self.needs_root:
+            return replace(self, text=fix_text.sudo_command(self.text), needs_root=False)
+        return self
+
+
+@dataclass(frozen=True, slots=True)
+class FixData:
+    """The fields of a fix.
+
+    Attributes:
+        host: Where to run the commands, if that needs saying.
+        preface: What the owner must read or do first. Such a line cannot be pasted.
+        note: An instruction or remark, printed as a shell comment after any commands.
+        kinds: The names of the ``FixKind`` of each change.
+        saves_live_state: Whether it copies from the running system, so a reboot makes it useless.
+    """
+
+    effect: FixEffect = FixEffect.ADVICE
+    commands: tuple[FixCommand, ...] = ()
+    host: str = ""
+    preface: str = ""
+    note: str = ""
+    kinds: tuple[str, ...] = ()
+    saves_live_state: bool = False
+
+    @property
+    def command_line(self) -> str:
+        """The commands as one line of shell."""
+        line = ""
+        for command in self.commands:
+            separator = "; " if command.is_independent else " && "
+            line += separator + command.text if line else command.text
+        return line
+
+    def render(self) -> str:
+        """Return the fix as text."""
+        body = COMMENT.join(filter(None, (self.command_line, self.note)))
+        place = self.host and f"on {self.host}"
+        return body and ": ".join(filter(None, (place, self.preface, body)))
+
+
+class Fix(str):
+    """A suggestion as text, with the ``data`` from which that text was rendered.
+
+    It is a string because users' checks, the public helpers and the JSON treat a fix as one.
+    String operations return plain text, so combine fixes with ``chain`` and ``join_fixes``.
+    """
+
+    __slots__ = ("data",)
+    data: FixData
+
+    def __new__(cls, data: FixData) -> Fix:
+        fix = super().__new__(cls, data.render())
+        fix.data = data
+        return fix
+
+    def __reduce__(self) -> tuple[type[Fix], tuple[FixData]]:
+        return Fix, (self.data,)
+
+    @classmethod
+    def advice(cls, note: str, *commands: str, needs_root: bool = True) -> Fix:
+        """Return an instruction in prose, after any commands that only read."""
+        steps = tuple(FixCommand(text, needs_root, is_independent=True) for text in commands)
+        return cls(FixData(commands=steps)).with_note(note)
+
+    @classmethod
+    def parse(cls, text: str) -> Fix:
+        """Derive the fields of a plain string from its text. A ``Fix`` is returned as it is."""
+        if isinstance(text, Fix):
+            return text
+        line, note = split_comment(text)
+        host, line = fix_text.split_host(line)
+        effect = FixEffect.ADVICE
+        if fix_text.is_complete_change(line, note):
+            effect = FixEffect.TEMPORARY if fix_text.is_start(line) else FixEffect.PERSISTENT
+        commands = (FixCommand(line, needs_root=None),) if line else ()
+        return cls(FixData(effect, commands, host, note=note))
+
+    def _with(self, **changes: Any) -> Fix:
+        return Fix(replace(self.data, **changes))
+
+    def on(self, host: str) -> Fix:
+        """Return the fix for a host, unless it already names one."""
+        is_placed = self.data.host or fix_text.names_host(self.data.command_line)
+        return self if is_placed else self._with(host=host)
+
+    def with_note(self, note: str) -> Fix:
+        """Add a remark. If it asks the owner to finish the repair, also call ``as_advice``."""
+        return self._with(note=_join_notes((self.data.note, " ".join(note.split()))))
+
+    def as_advice(self, preface: str = "") -> Fix:
+        """Mark the fix as incomplete, optionally with words that precede its commands."""
+        preface = ": ".join(filter(None, (preface, self.data.preface)))
+        return self._with(effect=FixEffect.ADVICE, preface=preface)
+
+    def with_sudo(self) -> Fix:
+        """Return the fix for a login other than root."""
+        return self._with(commands=tuple(command.with_sudo() for command in self.data.commands))
+
+    def wrapped(self, wrapper: Callable[[str], str]) -> Fix:
+        """Pass the command line to another command of root, such as ``runuser`` or ``pct exec``."""
+        if not self.data.commands:
+            return self
+        return self._with(commands=(FixCommand(wrapper(self.data.command_line)),))
+
+    def map_text(self, convert: Callable[[str], str]) -> Fix:
+        """Apply a function, such as one that masks secrets, to each text in the fix."""
+        data = self.data
+        commands = tuple(replace(command, text=convert(command.text)) for command in data.commands)
+        return self._with(commands=commands, preface=convert(data.preface), note=convert(data.note))
+
+    @property
+    def is_pasteable(self) -> bool:
+        """Whether it has commands, and no prose outside its comment."""
+        parsed = (command.text for command in self.data.commands if command.needs_root is None)
+        has_prose = self.data.preface or not all(map(fix_text.is_command_line, parsed))
+        return bool(self.data.commands) and not has_prose
+
+
+def _join_notes(notes: Iterable[str]) -> str:
+    return "; ".join(dict.fromkeys(filter(None, notes)))
+
+
+def _combine(fixes: Sequence[Fix], *, is_independent: bool) -> Fix:
+    """Merge fixes. The result is advice if one of them is, or if they name several hosts."""
+    if len(fixes) == 1:
+        return fixes[0]
+    parts = [fix.data for fix in fixes]
+    hosts = {part.host for part in parts} - {""}
+    common_host = "" if len(hosts) > 1 else min(hosts, default="")
+    groups: dict[str, tuple[FixCommand, ...]] = {}
+    notes = []
+    for part in parts:
+        if part.preface or part.host not in ("", common_host):  # it must not run with the others
+            notes.append(part.render())
+            continue
+        notes.append(part.note)
+        if part.commands:
+            first = replace(part.commands[0], is_independent=is_independent)
+            groups.setdefault(part.command_line, (first, *part.commands[1:]))
+    effects = {part.effect for part in parts}
+    if len(hosts) > 1 or FixEffect.ADVICE in effects or not parts:
+        effect = FixEffect.ADVICE
+    else:
+        effect = FixEffect.PERSISTENT if FixEffect.PERSISTENT in effects else FixEffect.TEMPORARY
+    return Fix(
+        FixData(
+            effect,
+            tuple(command for group in groups.values() for command in group),
+            common_host,
+            note=_join_notes(notes),
+            kinds=tuple(dict.fromkeys(kind for part in parts for kind in part.kinds)),
+            saves_live_state=any(part.saves_live_state for part in parts),
+        )
+    )
+
+
+def chain(*fixes: str) -> Fix:
+    """Join fixes so that each runs only if the previous one has succeeded."""
+    return _combine([Fix.parse(fix) for fix in dict.fromkeys(fixes) if fix], is_independent=False)
+
+
+def join_fixes(fixes: Iterable[str]) -> str:
+    """Join fixes without duplicates. All comments go last, so that none hides a command."""
+    distinct = [fix for fix in dict.fromkeys(fixes) if fix]
+    if any(isinstance(fix, Fix) for fix in distinct):
+        return _combine([Fix.parse(fix) for fix in distinct], is_independent=True)
+    parts = [split_comment(fix) for fix in distinct]
+    commands = "; ".join(dict.fromkeys(command for command, _ in parts))
+    return with_shell_comment(commands, _join_notes(note for _, note in parts))
+
+
+def with_shell_comment(command: str, note: str) -> str:
+    """Append an instruction to a command, as a shell comment on the same line."""
+    if isinstance(command, Fix):
+        return command.with_note(note)
+    return f"{command}{COMMENT}{' '.join(note.split())}" if note else command
+
+
+def is_repair(fix: str) -> bool:
+    """Return whether a suggestion can be pasted into a shell, and changes something."""
+    return Fix.parse(fix).data.effect is not FixEffect.ADVICE
+
+
+def only_starts(fix: str) -> bool:
+    """Return whether a fix starts something, but changes nothing about the next boot."""
+    return Fix.parse(fix).data.effect is FixEffect.TEMPORARY
+
+
+def until_next_boot(command: str) -> Fix:
+    """Describe a command that restores a service, but leaves the cause of its loss in place."""
+    return Fix.parse(command).as_advice("this helps only until the next boot")
+
+
+def label_of(fix: str) -> str:
+    """Return ``fix`` or ``inspect``."""
+    return FIX if is_repair(fix) else INSPECT
+
+
+def for_pasting(fix: str) -> str:
+    """Move the ``on HOST:`` before a command into a comment, where a shell ignores it."""
+    parsed = Fix.parse(fix)
+    if not (parsed.data.host and parsed.is_pasteable):
+        return fix
+    return parsed._with(host="", note=_join_notes((f"on {parsed.data.host}", parsed.data.note)))
+
+
+def labelled(fix: str) -> str:
+    """Return a suggestion with its label, for a line of its own."""
+    return f"{label_of(fix)}: {for_pasting(fix)}"
+
+
+def append_fix(text: str, fix: str) -> str:
+    """Return a problem and its labelled suggestion, if it has one, as one text."""
+    return f"{text}; {label_of(fix)}: {fix}" if fix else text
+
+
+def split_fix(text: str) -> tuple[str, str]:
+    """Return the problem and the suggestion that ``append_fix`` has joined."""
+    match = next(filter(None, (pattern.fullmatch(text) for pattern in _AT_END)), None)
+    return (match[1], match[2]) if match else (text, "")
 
 
 def append_lines_command(file: str, *lines: str) -> str:
@@ -114,86 +295,3 @@ def add_address_stanza_command(file: str, interface: str, address: str) -> str:
     header = f"iface {interface} {'inet6' if ':' in address else 'inet'} static"
     append = append_lines_command(file, header, f"    address {address}")
     return f"grep -q {shlex.quote(f'^ *address {address}$')} {shlex.quote(file)} || {append}"
-
-
-def chain(*fixes: str) -> str:
-    """Join fixes so that each runs only if the previous one has succeeded."""
-    parts = [split_comment(fix) for fix in dict.fromkeys(fixes) if fix]
-    commands = " && ".join(command for command, _ in parts)
-    comments = "; ".join(comment for _, comment in parts if comment)
-    return f"{commands}{COMMENT}{comments}" if comments else commands
-
-
-def _effects(commands: str) -> Iterator[_FixCommandEffect]:
-    for text in _STEP.findall(commands):
-        step = _PREFIX.sub("", text.strip())
-        unquoted = re.sub(QUOTED, "''", step)
-        program = step.partition(" ")[0]
-        if _PROSE.search(unquoted) or _PLACEHOLDER.search(unquoted):
-            yield _FixCommandEffect.UNUSABLE
-        elif script := re.fullmatch(rf"(?:sh|bash|runuser .*?) -c ((?:{QUOTED})+)", step):
-            yield from _effects(shlex.split(script[1])[0])
-        elif inner := re.match(r"(?:runuser|qm guest exec|pct exec|incus exec) .*?-- (.+)", step):
-            yield from _effects(inner[1])
-        elif program in _NEUTRAL:
-            yield (
-                _FixCommandEffect.CHANGES
-                if re.search(r" >>? ?['/]", unquoted)
-                else _FixCommandEffect.READS
-            )
-        elif program not in _CHANGING or _NEEDS_JUDGEMENT.search(step):
-            yield _FixCommandEffect.UNUSABLE
-        else:
-            verb = _VERB.search(unquoted)
-            only_reads = _ONLY_READS.match(unquoted) or (verb and verb["reads"])
-            yield _FixCommandEffect.READS if only_reads else _FixCommandEffect.CHANGES
-
-
-def is_repair(fix: str) -> bool:
-    """Return whether a suggestion can be pasted into a shell, and changes something."""
-    commands, comment = split_comment(fix)
-    effect = max(_effects(_PLACE.sub("", commands)), default=_FixCommandEffect.READS)
-    return effect is _FixCommandEffect.CHANGES and not _UNFINISHED.search(comment)
-
-
-def only_starts(fix: str) -> bool:
-    """Return whether a fix starts or mounts something, but changes nothing about the next boot."""
-    steps = re.split(r" && |; ", _PLACE.sub("", split_comment(fix)[0]))
-    return is_repair(fix) and all(map(_STARTS.match, steps))
-
-
-def until_next_boot(command: str) -> str:
-    """Describe a command that restores a service, but leaves the cause of its loss in place."""
-    place = match[0] if (match := _PLACE.match(command)) else ""
-    return command and f"{place}this helps only until the next boot: {command.removeprefix(place)}"
-
-
-def label_of(fix: str) -> str:
-    """Return ``fix`` or ``inspect``."""
-    return FIX if is_repair(fix) else INSPECT
-
-
-def for_pasting(fix: str) -> str:
-    """Move the ``on HOST:`` before a command into a comment, where a shell ignores it."""
-    commands, comment = split_comment(fix)
-    places = set(_PLACE.findall(commands))
-    bare = _PLACE.sub("", commands)
-    if len(places) != 1 or not _PLACE.match(fix) or _FixCommandEffect.UNUSABLE in _effects(bare):
-        return fix
-    return bare + COMMENT + "; ".join(filter(None, (*places, comment)))
-
-
-def labelled(fix: str) -> str:
-    """Return a suggestion with its label, for a line of its own."""
-    return f"{label_of(fix)}: {for_pasting(fix)}"
-
-
-def append_fix(text: str, fix: str) -> str:
-    """Return a problem and its labelled suggestion, if it has one, as one text."""
-    return f"{text}; {label_of(fix)}: {fix}" if fix else text
-
-
-def split_fix(text: str) -> tuple[str, str]:
-    """Return the problem and the suggestion that ``append_fix`` has joined."""
-    match = next(filter(None, (pattern.fullmatch(text) for pattern in _AT_END)), None)
-    return (match[1], match[2]) if match else (text, "")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from itertools import starmap
@@ -11,9 +10,8 @@ from typing import Literal
 from pydantic import Field
 
 from blackstart.model.results.coverage import count_items
-from blackstart.model.results.fixes import (
-    append_fix,
-)
+from blackstart.model.results.fix_record import RecordWithFix
+from blackstart.model.results.fixes import Fix, append_fix
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_first, join_with_and
 
@@ -25,10 +23,9 @@ ANY_CONTAINER = "a container"
 """The owner of a published port whose container is not known."""
 STOPPED = "stopped"
 """The kind of a warning about something that its owner has stopped; the fix starts it."""
-_NAMES_HOST = re.compile(r"on (a server|[\w.-]+): ")
 
 
-class StateRegression(Record):
+class StateRegression(RecordWithFix):
     """Something that worked before and does not now, or that could not be compared.
 
     Attributes:
@@ -90,7 +87,7 @@ class StateRegression(Record):
 
     def fix_on(self, host: str) -> str:
         """Return the fix with the machine on which to run it: ``host``, unless it names one."""
-        return self.fix if not self.fix or _NAMES_HOST.match(self.fix) else f"on {host}: {self.fix}"
+        return Fix.parse(self.fix).on(host)
 
     def matches(self, patterns: Iterable[str]) -> bool:
         """Return whether a glob pattern matches its key, ``KEY#KIND`` or ``PART/of/OWNER``."""

@@ -8,6 +8,7 @@ from typing import Any
 
 from pydantic import ConfigDict, Field
 
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
@@ -536,7 +537,7 @@ class UnixSocket(Record):
     clients: tuple[str, ...] = ()
 
 
-class FailedCheck(Record):
+class FailedCheck(RecordWithFix):
     """A check that predicted the loss of its ``items`` when a state was read."""
 
     name: str

@@ -24,6 +24,7 @@ from blackstart.model.results.finding import (
     FindingOrigin,
     Severity,
 )
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import (
     append_fix,
     split_fix,
@@ -120,7 +121,7 @@ class FailureDetails(Record):
     declared_in: str = ""
 
 
-class TrackedFinding(Record):
+class TrackedFinding(RecordWithFix):
     """A failed check or invariant that is tracked until it passes.
 
     ``since`` is when it first failed, and ``seen`` when a run last gave it a pass or fail.

@@ -1,0 +1,44 @@
+"""The kinds of change that a fix may make, and the proof that each needs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from blackstart.model.results.fixes import Fix, FixCommand, FixData, FixEffect
+
+
+class Proof(StrEnum):
+    """Why a kind of change may be printed."""
+
+    CASE = "case"
+    """A case in ``tests/fixes`` pastes it twice on a real host, and reboots."""
+    EXEMPT = "exempt"
+    """It touches no file, owner, network, firewall, mount or boot loader, like starting a service,
+    or it only enables an ordinary service, or sets one option of a guest or container."""
+    VENDOR_SOURCE = "vendor-source"
+    """Its tool cannot run in a test, so the call was checked against the vendor's source."""
+
+
+@dataclass(frozen=True, slots=True)
+class FixKind:
+    """One kind of change.
+
+    Attributes:
+        source: For ``Proof.VENDOR_SOURCE``, the repository and file that implement the call.
+        saves_live_state: Whether it copies from the running system.
+    """
+
+    name: str
+    proof: Proof
+    effect: FixEffect = FixEffect.PERSISTENT
+    source: str = ""
+    saves_live_state: bool = False
+
+    def fix(self, *commands: str, note: str = "", needs_root: bool = True) -> Fix:
+        """Return a fix of this kind. Each command runs only if the previous one has succeeded."""
+        steps = tuple(FixCommand(text, needs_root) for text in commands)
+        data = FixData(
+            self.effect, steps, kinds=(self.name,), saves_live_state=self.saves_live_state
+        )
+        return Fix(data).with_note(note)

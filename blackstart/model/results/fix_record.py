@@ -1,0 +1,55 @@
+"""Keep the fields of a ``Fix`` in a record, and in that record's JSON."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any
+
+from pydantic import (
+    SerializerFunctionWrapHandler,
+    TypeAdapter,
+    ValidatorFunctionWrapHandler,
+    field_validator,
+    model_serializer,
+    model_validator,
+)
+
+from blackstart.model.results.fixes import Fix, FixData
+from blackstart.model.values.observed import Record
+
+FIX_DATA = "fix_data"
+
+
+@cache
+def _adapter() -> TypeAdapter[FixData]:
+    return TypeAdapter(FixData)
+
+
+def dump_fix_data(fix: str) -> dict[str, Any]:
+    """Return the ``fix_data`` key that is stored beside a fix; a plain string has none."""
+    if not (isinstance(fix, Fix) and fix):
+        return {}
+    return {FIX_DATA: _adapter().dump_python(fix.data, mode="json", exclude_defaults=True)}
+
+
+class RecordWithFix(Record):
+    """A record whose ``fix`` may be a ``Fix``. Its JSON then has ``fix_data`` beside the text."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _load_fix_data(cls, data: Any) -> Any:
+        if not isinstance(data, dict) or FIX_DATA not in data:
+            return data
+        fields = dict(data)
+        fields["fix"] = Fix(_adapter().validate_python(fields.pop(FIX_DATA)))
+        return fields
+
+    @field_validator("fix", mode="wrap", check_fields=False)
+    @classmethod
+    def _keep_fix(cls, value: Any, validate: ValidatorFunctionWrapHandler) -> Any:
+        return value if isinstance(value, Fix) else validate(value)
+
+    @model_serializer(mode="wrap")
+    def _add_fix_data(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:
+        fields: dict[str, Any] = serialize(self)
+        return fields | dump_fix_data(self.__dict__["fix"]) if "fix" in fields else fields
