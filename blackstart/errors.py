@@ -27,6 +27,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
+from blackstart.model.results.fixes import map_text
 from blackstart.runtime.redaction import mask, redact
 
 
@@ -105,7 +106,8 @@ class Unproven(BlackstartError):
         self, message: str, *, because: FindingRootCause | None = None, fix: str = ""
     ) -> None:
         self.because = because
-        self.problem, self.fix = redact(message), redact(fix)
+        self.problem = redact(message)
+        self.fix = map_text(fix, redact)
         super().__init__(f"{message}; {fix}" if fix else message)
 
 

@@ -26,6 +26,7 @@ from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, GoNoGoDecision
 from blackstart.model.results.fixes import (
     INSPECT,
+    Fix,
     for_pasting,
     label_of,
     labelled,
@@ -210,13 +211,16 @@ def _yaml_text(text: str) -> str:
 
 
 def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
-    return {
+    fields = {
         "number": number,
         **finding.model_dump(mode="json", exclude_none=True),
         "blocks_boot": finding.blocks_boot,
         "incident": finding.incident,
-        **({"fix_label": label_of(finding.fix)} if finding.fix else {}),
     }
+    if finding.fix:
+        fields["fix_label"] = label_of(finding.fix)
+        fields["fix_kinds"] = list(Fix.parse(finding.fix).data.kinds)
+    return fields
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
@@ -32,6 +33,13 @@ def dump_fix_data(fix: str) -> dict[str, Any]:
     return {FIX_DATA: _adapter().dump_python(fix.data, mode="json", exclude_defaults=True)}
 
 
+def load_fix(fields: Mapping[str, Any]) -> str:
+    """Return the fix of a record's JSON, with its data if that was stored."""
+    if FIX_DATA in fields:
+        return Fix(_adapter().validate_python(fields[FIX_DATA]))
+    return str(fields.get("fix", ""))
+
+
 class RecordWithFix(Record):
     """A record whose ``fix`` may be a ``Fix``. Its JSON then has ``fix_data`` beside the text."""
 
@@ -40,9 +48,8 @@ class RecordWithFix(Record):
     def _load_fix_data(cls, data: Any) -> Any:
         if not isinstance(data, dict) or FIX_DATA not in data:
             return data
-        fields = dict(data)
-        fields["fix"] = Fix(_adapter().validate_python(fields.pop(FIX_DATA)))
-        return fields
+        fields = {key: value for key, value in data.items() if key != FIX_DATA}
+        return fields | {"fix": load_fix(data)}
 
     @field_validator("fix", mode="wrap", check_fields=False)
     @classmethod

@@ -160,12 +160,6 @@ class Fix(str):
             return self
         return self._with(commands=(FixCommand(wrapper(self.data.command_line)),))
 
-    def map_text(self, convert: Callable[[str], str]) -> Fix:
-        """Apply a function, such as one that masks secrets, to each text in the fix."""
-        data = self.data
-        commands = tuple(replace(command, text=convert(command.text)) for command in data.commands)
-        return self._with(commands=commands, preface=convert(data.preface), note=convert(data.note))
-
     @property
     def is_pasteable(self) -> bool:
         """Whether it has commands, and no prose outside its comment."""
@@ -232,6 +226,15 @@ def with_shell_comment(command: str, note: str) -> str:
     if isinstance(command, Fix):
         return command.with_note(note)
     return f"{command}{COMMENT}{' '.join(note.split())}" if note else command
+
+
+def map_text(fix: str, convert: Callable[[str], str]) -> str:
+    """Apply a function, such as one that masks secrets, to a fix without losing its data."""
+    if not isinstance(fix, Fix):
+        return convert(fix)
+    data = fix.data
+    commands = tuple(replace(command, text=convert(command.text)) for command in data.commands)
+    return fix._with(commands=commands, preface=convert(data.preface), note=convert(data.note))
 
 
 def is_repair(fix: str) -> bool:

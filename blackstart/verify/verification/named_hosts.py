@@ -11,6 +11,7 @@ from pathlib import Path
 from blackstart.model.outages.operation import REBOOT
 from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.model.results.finding import Finding
+from blackstart.model.results.fixes import map_text
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import WITHOUT_SSH, ssh_none_cause
 from blackstart.runtime.directories import VERIFIED
@@ -66,7 +67,7 @@ class AdHocInventory:
         unnamed = self._unnamed_causes()
         for item in (*found, *self.unseen):
             update: dict[str, object] = {
-                "fix": self._adapt_commands(item.fix),
+                "fix": map_text(item.fix, self._adapt_commands),
                 "evidence": tuple(map(self._adapt_commands, item.evidence)),
             }
             if item.because is not None and item.because in unnamed:
@@ -74,7 +75,7 @@ class AdHocInventory:
                 update["problem"] = item.problem.replace(WITHOUT_SSH, cause.problem)
             elif item.because is not None:
                 fix = remedies.get(item.because.name, item.because.fix)
-                update["because"] = replace(item.because, fix=self._adapt_commands(fix))
+                update["because"] = replace(item.because, fix=map_text(fix, self._adapt_commands))
             yield item.model_copy(update=update)
 
     def _unnamed_causes(self) -> dict[FindingRootCause, FindingRootCause]:
