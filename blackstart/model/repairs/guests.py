@@ -1,0 +1,91 @@
+"""Fixes that start a guest or set one of its options. Each runs on the guest's hypervisor."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from shlex import quote
+
+from blackstart.model.hypervisors.incus_guests import INCUS_AUTOSTART_KEY, instance_cli_arguments
+from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fixes import Fix, FixEffect
+
+START_GUEST = FixKind("start-guest", Proof.EXEMPT, FixEffect.TEMPORARY)
+UNLOCK_GUEST = FixKind("unlock-guest", Proof.EXEMPT)
+SET_GUEST_OPTION = FixKind("set-guest-option", Proof.EXEMPT)
+CLEAR_HA_ERROR = FixKind(
+    "clear-ha-error",
+    Proof.VENDOR_SOURCE,
+    source="proxmox/pve-ha-manager: src/PVE/API2/HA/Resources.pm",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class GuestCommands:
+    """Builds the commands and fixes for one guest.
+
+    Attributes:
+        manager: ``proxmox``, ``libvirt`` or ``incus``.
+    """
+
+    manager: str
+    guest_id: int | str
+    is_vm: bool = True
+
+    def command(self, verb: str, *arguments: str) -> str:
+        """Return a call of the manager's tool, such as ``qm config 100``. Nothing is quoted."""
+        target = quote(str(self.guest_id))
+        if self.manager == "proxmox":
+            tool = "qm" if self.is_vm else "pct"
+        elif self.manager == "incus":
+            tool, target = "incus", instance_cli_arguments(self.guest_id)
+        else:
+            tool = f"virsh -c {'qemu' if self.is_vm else 'lxc'}:///system"
+        return " ".join([tool, verb, target, *arguments])
+
+    def start(self, status: str = "stopped") -> Fix:
+        """Return the fix that makes a ``stopped``, ``paused`` or ``asleep`` guest run."""
+        verb = "start"
+        if status == "asleep" and self.manager == "libvirt":
+            verb = "dompmwakeup"
+        elif status in ("paused", "asleep") and self.manager != "incus":
+            verb = "resume"
+        return START_GUEST.fix(self.command(verb))
+
+    def enable_autostart(self) -> Fix:
+        """Return the fix that makes the guest start at boot."""
+        if self.manager == "libvirt":
+            return SET_GUEST_OPTION.fix(self.command("autostart"))
+        if self.manager == "incus":
+            return self.set_option(INCUS_AUTOSTART_KEY, "true")
+        return self.set_option("onboot", "1")
+
+    def set_option(self, key: str, value: str) -> Fix:
+        """Return the fix that sets an option in Proxmox VE or Incus.
+
+        Proxmox VE replaces a property string as a whole, so ``value`` must be complete.
+        """
+        if self.manager == "incus":
+            return SET_GUEST_OPTION.fix(self.command("config set", quote(f"{key}={value}")))
+        return SET_GUEST_OPTION.fix(self.command("set", f"--{key}", quote(value)))
+
+    def unlock(self) -> Fix:
+        """Return the fix that removes a lock of Proxmox VE. The caller must say when it is safe."""
+        return UNLOCK_GUEST.fix(self.command("unlock"))
+
+    def clear_ha_error(self) -> Fix:
+        """Return the fix that makes the HA manager start a guest on which it has given up."""
+        return clear_ha_error(f"{'vm' if self.is_vm else 'ct'}:{self.guest_id}")
+
+
+def clear_ha_error(sid: str) -> Fix:
+    """Return the fix that starts a guest whose HA state is ``error``.
+
+    Only ``disabled`` is accepted in that state, and the manager needs a round of 10 s to leave it.
+    That request would shut down a guest that has recovered, so the state is checked first.
+    """
+    return CLEAR_HA_ERROR.fix(
+        f"ha-manager status | grep {quote(f'{sid} .*, error)')}",
+        f"ha-manager set {quote(sid)} --state disabled",
+        "sleep 30",
+        f"ha-manager set {quote(sid)} --state started",
+    )
