@@ -2,24 +2,88 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
+from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.files import create_file_commands, unique_name
 from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.repairs.units import is_needed_for_login, is_ordinary
 from blackstart.model.results.fixes import DAEMON_RELOAD_COMMAND, Fix
 
 RETRY_START = FixKind("retry-start", Proof.CASE)
+START_AFTER = FixKind("start-after", Proof.CASE)
+FREE_BIND = FixKind("free-bind", Proof.CASE)
 
-RETRY_SETTINGS = (
-    *("[Unit]", "StartLimitIntervalSec=0"),
-    *("[Service]", "Restart=on-failure", "RestartPreventExitStatus=", "RestartSec=10"),
-)
+
+def drop_in_path(kind: FixKind, unit: str, *lines: str) -> str:
+    """Return the file that ``add_drop_in`` creates."""
+    return f"/etc/systemd/system/{unit}.d/{unique_name(kind.name, *lines)}"
 
 
 def add_drop_in(kind: FixKind, unit: str, *lines: str) -> Fix:
     """Return a fix that adds settings to a unit, in a new file that is named after its kind."""
-    file = f"/etc/systemd/system/{unit}.d/{unique_name(kind.name, *lines)}"
+    file = drop_in_path(kind, unit, *lines)
     return kind.fix(*create_file_commands(file, *lines), DAEMON_RELOAD_COMMAND)
 
 
-def retry_start(service: str) -> Fix:
-    """Return the fix that makes a service repeat its start until that succeeds."""
-    return add_drop_in(RETRY_START, service, *RETRY_SETTINGS)
+def retry_settings(policy: str) -> tuple[str, ...]:
+    """Return the settings that retry a start, and keep each restart of the current policy."""
+    restart = "always" if policy in ("always", "on-success") else "on-failure"
+    return (
+        *("[Unit]", "StartLimitIntervalSec=0"),
+        *("[Service]", f"Restart={restart}", "RestartPreventExitStatus=", "RestartSec=10"),
+    )
+
+
+def retry_start(service: str, *, policy: str = "", is_daemon: bool = False) -> Fix:
+    """Return the fix that makes a service repeat its start until that succeeds.
+
+    Args:
+        service: The unit's name.
+        policy: Its current ``Restart=``. If that is unknown, the result is advice.
+        is_daemon: Whether it is known to keep running. A job would repeat its work.
+    """
+    if policy and is_daemon and is_ordinary(service):
+        return add_drop_in(RETRY_START, service, *retry_settings(policy))
+    return Fix.advice(
+        f"if {service} is safe to repeat, give it Restart=on-failure, RestartSec=10 and "
+        "StartLimitIntervalSec=0 in a drop-in"
+    )
+
+
+def can_delay(unit: str, predecessors: Collection[str]) -> bool:
+    """Return whether a unit can wait for a provider without a cycle, and without delaying logins.
+
+    ``predecessors`` are all units for which the provider waits, directly or not.
+    """
+    is_essential = is_needed_for_login(unit) or not is_ordinary(unit)
+    return unit.endswith(".service") and unit not in predecessors and not is_essential
+
+
+def order_settings(*providers: str) -> tuple[str, ...]:
+    """Return the settings that wait for units. With ``Requires=``, their failure would spread."""
+    names = " ".join(dict.fromkeys(providers))
+    return "[Unit]", f"Wants={names}", f"After={names}"
+
+
+def start_after(unit: str, *providers: str, predecessors: Collection[str] | None) -> Fix:
+    """Return the fix that orders a service after other units, such as network-online.target.
+
+    ``predecessors`` are all units for which the providers wait, or ``None`` if they are unknown.
+    """
+    if predecessors is not None and can_delay(unit, predecessors):
+        return add_drop_in(START_AFTER, unit, *order_settings(*providers))
+    return Fix.advice(
+        f"give {unit} Wants= and After= for {', '.join(dict.fromkeys(providers))} in a drop-in, "
+        "unless that creates an ordering cycle or delays your login"
+    )
+
+
+def wait_for_mounts(unit: str, *points: str, predecessors: Collection[str] | None) -> Fix:
+    """Return the fix that orders a service after mounts. It still starts if a disk is absent."""
+    return start_after(unit, *map(mount_unit, points), predecessors=predecessors)
+
+
+def free_bind(socket: str) -> Fix:
+    """Return the fix that lets a socket unit bind to an address before that exists."""
+    return add_drop_in(FREE_BIND, socket, "[Socket]", "FreeBind=yes")

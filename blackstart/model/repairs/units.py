@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
+from dataclasses import replace
 from shlex import quote
 
 from blackstart.linux.systemd import quote_units
@@ -17,25 +19,59 @@ ENABLE_LINGER = FixKind("enable-linger", Proof.EXEMPT)
 _INFRASTRUCTURE = re.compile(
     r".*\.(mount|automount|swap)$"
     r"|.*(firewall|ip6?tables|nftables|netfilter|sysctl|wait-online)"
-    r"|(ufw|ferm|shorewall6?|ipset|network|networking|NetworkManager|systemd-networkd|ifup|dhcpcd"
-    r"|systemd-resolved|connman|wg-quick|openvpn|autofs|zfs-mount|zfs-import|rc-local)[-@.]"
+    r"|(ufw|ferm|firehol|shorewall6?|ipset|ebtables|network|networking|NetworkManager|ifup"
+    r"|systemd-(networkd|resolved|cryptsetup)|ifupdown|netplan|dhcpcd|dhclient|connman|iwd|hostapd"
+    r"|wpa_supplicant|resolvconf|openvswitch|keepalived|frr|bird6?|wg-quick|openvpn|strongswan"
+    r"|ipsec|tailscaled|zerotier|netbird|nebula|tinc|autofs|zfs-mount|zfs-import|rc-local)[-@.]"
+)
+_SETUP_COMMAND = re.compile(
+    r"""(?:^|[\s/;&|("'=])(?:ip|ip6?tables(?:-\w+)*|ebtables|nft|ipset|ufw|firewall-cmd|tc|route"""
+    r"|ifconfig|ifup|ifdown|ifreload|brctl|ethtool|nmcli|networkctl|netplan|dhclient|wg|wg-quick"
+    r"|openvpn|sysctl|u?mount(?:\.\w+)?|swapon|cryptsetup|mergerfs|sshfs|bindfs|zpool import)"
+    r"(?=\s|$)|/proc/sys/|firewall"
+)
+_SETUP_TARGET = re.compile(r"(network(-pre|-online)?|(local|remote)-fs(-pre)?|sysinit)\.target")
+_LOGIN = re.compile(
+    r"(sshd?|dropbear|tinysshd?|sslh|autossh|cloudflared|teleport|knockd|fwknop|sssd|nslcd|winbind"
+    r"|dbus|systemd-(logind|user-sessions|homed)|(serial-|console-)?getty)[-@.]"
 )
 
 
-def is_ordinary(unit: str) -> bool:
+def sets_up_host(commands: Iterable[str], before: Iterable[str]) -> bool:
+    """Return whether a unit's commands or ``Before=`` show that it is not an ordinary service."""
+    return any(map(_SETUP_COMMAND.search, commands)) or any(map(_SETUP_TARGET.fullmatch, before))
+
+
+def is_ordinary(unit: str, commands: Iterable[str] = (), before: Iterable[str] = ()) -> bool:
     """Return whether a unit leaves the network, the firewall, sysctls and mounts alone."""
-    return _INFRASTRUCTURE.match(unit) is None
+    return _INFRASTRUCTURE.match(unit) is None and not sets_up_host(commands, before)
+
+
+def is_needed_for_login(unit: str) -> bool:
+    """Return whether a login may depend on a service, so that no fix may stop or delay it."""
+    return _LOGIN.match(unit) is not None
+
+
+def console_advice(action: str, *units: str) -> Fix:
+    """Return the advice that replaces a command which could lock the owner out."""
+    pronoun = "it" if len(units) == 1 else "them"
+    return Fix.advice(
+        f"check the configuration of {', '.join(units)}, then {action} {pronoun} from a console"
+    )
 
 
 def _systemctl(kind: FixKind, verb: str, units: tuple[str, ...]) -> Fix:
     """Return a ``systemctl`` call for the ordinary units, and advice for the others."""
+    action = verb.partition(" ")[0]
+    can_stop = action in ("disable", "restart")
+    risky = [
+        unit for unit in units if not is_ordinary(unit) or (can_stop and is_needed_for_login(unit))
+    ]
     fixes = []
-    if ordinary := [unit for unit in units if is_ordinary(unit)]:
+    if ordinary := [unit for unit in units if unit not in risky]:
         fixes.append(kind.fix(f"systemctl {verb} {quote_units(*ordinary)}"))
-    if others := ", ".join(unit for unit in units if unit not in ordinary):
-        action = verb.partition(" ")[0]
-        note = f"check the configuration of {others}, then {action} it from a console"
-        fixes.append(Fix.advice(note))
+    if risky:
+        fixes.append(console_advice(action, *risky))
     return Fix.parse(join_fixes(fixes))
 
 
@@ -54,6 +90,13 @@ def enable_units(*units: str, now: bool = False) -> Fix:
     return _systemctl(ENABLE_SERVICE, "enable --now" if now else "enable", units)
 
 
+def add_to_boot(unit: str, target: str = "multi-user.target") -> Fix:
+    """Return the fix that makes a unit without an [Install] section start at boot."""
+    if not is_ordinary(unit):
+        return console_advice(f"add WantedBy={target} and enable", unit)
+    return ENABLE_SERVICE.fix(f"systemctl add-wants {target} {quote_units(unit)}")
+
+
 def unmask_units(*units: str) -> Fix:
     """Return the fix that unmasks units."""
     return _systemctl(ENABLE_SERVICE, "unmask", units)
@@ -67,3 +110,15 @@ def disable_units(*units: str, now: bool = False) -> Fix:
 def enable_linger(user: str) -> Fix:
     """Return the fix that starts a user's service manager at boot."""
     return ENABLE_LINGER.fix(f"loginctl enable-linger {quote(user)}")
+
+
+def as_user(user: str, fix: Fix) -> Fix:
+    """Apply a fix to a user's units. ``systemctl -M`` would need a D-Bus that servers lack."""
+    commands = tuple(
+        replace(command, text=re.sub(r"^systemctl ", "systemctl --user ", command.text))
+        for command in fix.data.commands
+    )
+    setup = "cd; export XDG_RUNTIME_DIR=/run/user/$UID"
+    return Fix(replace(fix.data, commands=commands)).wrapped(
+        lambda line: f"runuser -u {quote(user)} -- bash -c {quote(f'{setup}; {line}')}"
+    )

@@ -14,6 +14,8 @@ from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.linux.systemd import quote_units
+from blackstart.model.repairs.sysctl import allow_nonlocal_bind
+from blackstart.model.repairs.units import restart_units
 from blackstart.model.results.finding import Finding, FindingOrigin, Severity
 from blackstart.model.results.fixes import (
     RETRY_SETTINGS,
@@ -37,8 +39,6 @@ from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line, read_logs
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort, SystemdUnit
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
-from blackstart.observe.hoststate.subjects.firewall_fixes import FLUSHING_UNITS, RESTART_DOCKER
-from blackstart.observe.hoststate.subjects.kernel_settings import set_sysctl_command
 from blackstart.observe.hoststate.subjects.ports import owner_of_port, sockets_at
 
 _PREDICTABLE = ("units", "containers", "podman", "ports", "mounts", "directories")
@@ -108,7 +108,9 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
     if is_repair(fix):
         # Without its chains, Docker cannot publish a container's ports.
         is_flushed = any(other.key == "firewall/Docker" for other in result.changes.lost)
-        first = RESTART_DOCKER if is_flushed and problem.part == "containers" else ""
+        first = (
+            restart_units("docker.service") if is_flushed and problem.part == "containers" else ""
+        )
         fix = chain(first, fix, *_restart_dependents(loss, result))
     explanation = "; ".join([loss.explanation, *(cause for cause, _ in found)])
     return replace(loss, problem=problem.model_copy(update={"fix": fix}), explanation=explanation)
@@ -135,9 +137,6 @@ def _restart_dependents(loss: CauseWithRegressions, result: RecoveryAssessment) 
     for other in loss.consequences:
         if other.part == "units" and other.subject:
             yield other.fix if is_repair(other.fix) else _restart_command(other.subject, result)
-    firewall = result.after.firewall.value
-    if loss.problem.subject in FLUSHING_UNITS and firewall and "Docker" in firewall.nat_of:
-        yield RESTART_DOCKER
 
 
 def _failed_checks(
@@ -255,9 +254,7 @@ def _late_address(
     if wanted and wanted <= present:
         cause = f"{', '.join(sorted(wanted))} appeared only after that"
         if problem.part == "containers":
-            yield _ServiceFailureDiagnosis(
-                cause, set_sysctl_command("net/ipv4/ip_nonlocal_bind", "1")
-            )
+            yield _ServiceFailureDiagnosis(cause, allow_nonlocal_bind())
         elif problem.subject.endswith(".service"):
             yield _ServiceFailureDiagnosis(
                 cause, add_drop_in_command(problem.subject, "retry", *RETRY_SETTINGS)
