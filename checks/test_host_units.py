@@ -43,6 +43,7 @@ from blackstart.helpers.boot import (
     is_created_at_boot,
     is_unit_started_by_boot_script,
     paths_missing_at_boot,
+    units_ordered_before,
     unreadable_crontab_cause,
 )
 from blackstart.helpers.docker import declared_compose_projects
@@ -61,6 +62,7 @@ from blackstart.helpers.findings import (
 pytestmark = pytest.mark.check
 
 MAX_LISTED = 6
+DNS_PORT = 53
 RESOLVED = "systemd-resolved.service"
 LIBVIRT = ("libvirtd.service", "virtqemud.service")
 OTHER = "the program that uses it now"
@@ -567,6 +569,23 @@ def _can_resolved_share_port(port: int, other: str, facts: HostBootFacts) -> boo
     return alone or value_of(facts.resolved_stub_disabled)
 
 
+def _has_resolved_yielded_port(facts: HostBootFacts) -> bool:
+    """Return whether systemd-resolved runs without its stub only because port 53 was in use."""
+    units = {unit.name: unit for unit in value_of(facts.units) if unit.active == "active"}
+    resolved = units.get(RESOLVED)
+    if resolved is None or DNS_PORT not in value_of(facts.wildcard_ports):
+        return False
+    network = units.get("network.target")
+    has_run_since_boot = network is not None and 0 < resolved.since_s <= network.since_s
+    earlier_units = units_ordered_before(units.values(), RESOLVED)
+    return (
+        value_of(facts.unit_file_states).get(RESOLVED) == "enabled"
+        and not has_run_since_boot
+        and _current_port_owner(DNS_PORT, facts) not in earlier_units
+        and not value_of(facts.resolved_stub_disabled)
+    )
+
+
 @pytest.mark.claim(severity="critical", breaks="boot")
 def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsByHost) -> None:
     """No stopped service competes for a running service's port at boot.
@@ -575,7 +594,8 @@ def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsBy
     the port. A common case is systemd-resolved and Pi-hole on Ubuntu.
 
     Notes: Covers web and DNS servers. systemd-resolved conflicts only with a program that listens
-    on port 53 of all addresses.
+    on port 53 of all addresses. It also counts if it was started after that program, because it
+    then runs without its stub listener until the next boot.
     """
     facts = boot_facts(host_boot_facts, host)
     files = value_of(facts.unit_file_states)
@@ -599,4 +619,12 @@ def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsBy
         evidence=(facts.unit_file_states.source, facts.units.source, facts.wildcard_ports.source),
         fix=f"systemctl disable {quote_units(*(name for name, _, _ in wrong))}",
         items=(name for name, _, _ in wrong),
+    )
+    expect(
+        not _has_resolved_yielded_port(facts),
+        f"{RESOLVED} starts first at boot, and its stub listener would take port {DNS_PORT} from "
+        f"{_current_port_owner(DNS_PORT, facts)}, which listens on all addresses",
+        evidence=(facts.wildcard_ports.source, facts.resolved_stub_disabled.source),
+        fix="the [Resolve] section of /etc/systemd/resolved.conf needs DNSStubListener=no",
+        items=(RESOLVED,),
     )

@@ -64,7 +64,8 @@ def read_resolvers(files: Files) -> Lines:
 def is_stub_listener_disabled(files: Files) -> bool:
     """Return whether systemd-resolved's stub listener is disabled (``DNSStubListener``)."""
     rows = (text for path in files if path.startswith(RESOLVED) for _, text in files[path])
-    settings = [text.partition("=")[2] for text in rows if text.startswith("DNSStubListener=")]
+    pairs = (text.partition("=") for text in rows)
+    settings = [value for key, _, value in pairs if key.strip() == "DNSStubListener"]
     return bool(settings) and settings[-1].strip().lower() in ("no", "false", "off", "0")
 
 
