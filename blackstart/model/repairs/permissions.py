@@ -1,0 +1,18 @@
+"""Fixes that change the mode of a file."""
+
+from __future__ import annotations
+
+from shlex import quote
+
+from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fixes import Fix
+
+MAKE_EXECUTABLE = FixKind("make-executable", Proof.CASE)
+
+
+def make_executable(path: str) -> Fix:
+    """Return the fix that makes a program executable, given its absolute path.
+
+    It leaves a directory alone, where the same bit would give others access to the content.
+    """
+    return MAKE_EXECUTABLE.fix(f"test ! -d {quote(path)}", f"chmod a+x {quote(path)}")
