@@ -17,7 +17,7 @@ MOST_PER_ENTRY_POINT = 3
 _COMPONENTS = re.compile(r"k3s.*|k0s|rke2|kube(let|lite|-\w.*)|cri-dockerd|k8s-dqlite|kine")
 _LIKE_DOCKER: Json = {
     **{"health": "", "user": "", "one_off": False, "on_demand": False},
-    **{"published": {}, "peers": [], "routes": []},
+    **{"published": {}, "peers": [], "routes": [], "restart": "", "compose_edit": ""},
 }
 
 
