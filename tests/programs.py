@@ -48,6 +48,7 @@ LARGE = {
     "chromium": "chromium",
     # docker and podman get no launcher: other tests must not find a client without an engine.
     "conmon": "podman",
+    "debootstrap": "debootstrap",
     "dockerd": "docker.io docker-compose ?exact-name(docker-cli)",
     "firewalld": "firewalld netbase",
     "incus": "incus-base",
@@ -55,6 +56,7 @@ LARGE = {
     "prometheus": "prometheus",
     "prometheus-alertmanager": "prometheus-alertmanager",
     "qemu-system-x86_64": "qemu-system-x86",
+    "systemd-nspawn": "systemd-container",
 }
 BOUND_S = 900.0
 """For one call of apt-get; a browser on a slow line takes longest."""
@@ -72,6 +74,7 @@ set -- -L {tree}/usr/share/qemu -L {tree}/usr/share/seabios -L {tree}/usr/lib/ip
 PREPARED = {
     "sshd": SSHD,
     "chromium": "export FONTCONFIG_FILE={tree}/fonts.conf\n",
+    "debootstrap": "export DEBOOTSTRAP_DIR={tree}/usr/share/debootstrap\n",
     "qemu-system-x86_64": QEMU,
 }
 FONTS = """\

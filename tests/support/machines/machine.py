@@ -37,7 +37,8 @@ def require() -> None:
         )
 
 
-def _control_groups() -> Path | None:
+def cgroup2_mount() -> Path | None:
+    """Return where version 2 of the control groups is mounted."""
     mounts = (line.split() for line in Path("/proc/mounts").read_text().splitlines())
     return next((Path(words[1]) for words in mounts if words[2] == "cgroup2"), None)
 
@@ -95,7 +96,7 @@ class Machine:
     _process: subprocess.Popen[bytes] | None = None
 
     def __post_init__(self) -> None:
-        groups = _control_groups()
+        groups = cgroup2_mount()
         if groups is None:
             pytest.skip("a machine with its own systemd needs control groups, version 2")
         self._scratch = self.disk.with_name(f"{self.disk.name}-machine")

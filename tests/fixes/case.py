@@ -1,0 +1,85 @@
+"""The rows of the tables. Scripts run in ``bash -e``, with the functions of ``runner.sh``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from blackstart.model.repairs.kind import FixKind
+
+
+@dataclass(frozen=True)
+class Check:
+    """A failed check of ``verify --before reboot``, whose problem matches a regular expression."""
+
+    name: str
+    pattern: str = ""
+
+
+@dataclass(frozen=True)
+class Loss:
+    """A loss of ``verify --after reboot``, whose path or problem matches a regular expression."""
+
+    pattern: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Case:
+    """One way to break a host, and the suggestion that blackstart must print for it.
+
+    Attributes:
+        kinds: Exactly the kinds of the printed fix.
+        advice: Instead of ``kinds``: text in a suggestion that must not be labelled ``fix:``.
+        setup: Makes the host healthy. A reboot follows.
+        breaks: Runs before ``verify --before``, so it should leave the running service intact.
+        breaks_later: Runs after ``verify --before`` has stored the healthy state.
+        request: Runs on the client. It must fail after a loss, and succeed in the end.
+        manual_repair: Follows the advice. Without it, the finding may remain.
+    """
+
+    name: str
+    finding: Check | Loss
+    kinds: Sequence[FixKind] = ()
+    advice: str = ""
+    setup: str = ""
+    breaks: str = ""
+    breaks_later: str = ""
+    request: str = ""
+    manual_repair: str = ""
+
+    def __post_init__(self) -> None:
+        if not (self.advice or self.request):
+            raise ValueError(f"{self.name}: a fix needs a request that proves it")
+        if self.advice and self.kinds:
+            raise ValueError(f"{self.name}: advice is not pasted, so it proves no kind")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Group:
+    """Cases that share one host and its boots, so none may repair another.
+
+    Attributes:
+        network: Whether it covers the network, a firewall or sysctls. CI runs these groups.
+        packages: Debian packages beyond the base image.
+        setup: Runs on the host before the setup of the cases.
+        client_setup: Runs first, on the client. It may leave servers running.
+        sudo: Whether blackstart and the pastes log in as ``admin`` instead of root.
+        expected_losses: Regular expressions for the differences that the fixes intend.
+        inventory: Further top-level YAML for the inventory.
+        boot_budget_s: How long after a boot blackstart waits for what is missing.
+    """
+
+    name: str
+    cases: Sequence[Case]
+    network: bool = False
+    packages: Sequence[str] = ()
+    setup: str = ""
+    client_setup: str = ""
+    sudo: bool = False
+    expected_losses: Sequence[str] = ()
+    inventory: str = ""
+    boot_budget_s: int = 5
+
+    @property
+    def user(self) -> str:
+        return "admin" if self.sudo else "root"

@@ -1,0 +1,1 @@
+"""A complete Debian host under systemd-nspawn, which keeps its disk across reboots."""
