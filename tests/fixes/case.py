@@ -7,6 +7,9 @@ from dataclasses import dataclass
 
 from blackstart.model.repairs.kind import FixKind
 
+CONTAINER_PACKAGES = ("docker.io", "?exact-name(docker-cli)", "docker-compose", "podman", "uidmap")
+"""One list for all groups with containers, because each distinct list needs an image."""
+
 
 @dataclass(frozen=True)
 class Check:
