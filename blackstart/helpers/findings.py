@@ -19,12 +19,14 @@ from blackstart.checking.packages import (
 )
 from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts.services import NEEDS_ROOT_REASON
+from blackstart.model.repairs.units import enable_units, unmask_units
 from blackstart.model.results.cause import (
     first_cause_if_all_known,
     needs_root_cause,
     offline_node_cause,
     storage_not_active_cause,
 )
+from blackstart.model.results.fixes import Fix, chain
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.upgrades.pending import abbreviate_names
 from blackstart.runtime.invocation import blackstart_command
@@ -34,12 +36,15 @@ __all__ = [
     "DAEMON_RELOAD_COMMAND",
     "EDITOR_COMMAND",
     "NEEDS_ROOT_REASON",
+    "Fix",
     "abbreviate_names",
     "add_drop_in_command",
     "append_lines_command",
     "blackstart_command",
+    "chain",
     "edit_file_command",
     "edit_lines_command",
+    "enable_units",
     "first_cause_if_all_known",
     "format_duration",
     "join_fixes",
@@ -51,5 +56,6 @@ __all__ = [
     "rebuild_initrd_command",
     "save_iptables_rules_fix",
     "storage_not_active_cause",
+    "unmask_units",
     "with_shell_comment",
 ]
