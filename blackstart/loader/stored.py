@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from blackstart.errors import UsageError
+from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.values.observed import Record
 
 R = TypeVar("R", bound=Record)
@@ -20,19 +21,26 @@ class DamagedFile(UnusableFile):
     """A stored file cannot be parsed, so replacing it loses nothing that is still usable."""
 
 
-def load_record(file: Path, kind: type[R], remedy: str = "") -> R | None:
+def load_record(
+    file: Path, kind: type[R], remedy: str = "", *, proven_fixes_since: int = 1
+) -> R | None:
     """Return the record in a file, or ``None`` if there is no file. Raises ``UnusableFile``.
 
     The default of the record's ``format`` field is the latest format that this version reads; a
     record without that field has format 1. ``remedy`` ends the message about a damaged file.
+    Formats before ``proven_fixes_since`` are read without their withdrawn commands.
     """
     field = kind.model_fields.get("format")
     try:
         content = file.read_bytes()
-        if json.loads(content).get("format", 1) > (field.default if field else 1):
+        document = json.loads(content)
+        stored_format = document.get("format", 1)
+        if stored_format > (field.default if field else 1):
             raise UnusableFile(
                 f"{file} was written by a newer version of blackstart; upgrade blackstart"
             )
+        if stored_format < proven_fixes_since:
+            content = json.dumps(migrate_fixes(document)).encode()
         return kind.model_validate_json(content)
     except (FileNotFoundError, NotADirectoryError):
         return None

@@ -25,7 +25,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.fixes import (
-    append_fix,
+    for_pasting,
     label_of,
 )
 from blackstart.model.site.pacing import scale_for_slow_hosts
@@ -137,7 +137,7 @@ class TwinSessionPlugin:
         for name, loss in result.failures:
             display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
             if loss.fix:
-                display.print(label_of(loss.fix), loss.fix)
+                display.print(label_of(loss.fix), for_pasting(loss.fix))
         self._failures = result.failures
         if self._failures or not result.is_usable:
             display.print("result", NOT_UP)
@@ -208,9 +208,7 @@ class TwinSessionPlugin:
             session.exitstatus = Unproven.exit_code
 
     def _record_failures(self, display: TerminalOutputPlugin, drills: Path) -> None:
-        problems = [
-            (name, append_fix(_describe(name, loss), loss.fix)) for name, loss in self._failures
-        ]
+        problems = [(name, _describe(name, loss), loss.fix) for name, loss in self._failures]
         try:
             record_failed_boot(drills, self.plan.real, problems, self.environment)
         except (JournalError, OSError) as error:

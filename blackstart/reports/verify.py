@@ -24,6 +24,7 @@ from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
 from blackstart.model.results.applicability import DECLARED
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, GoNoGoDecision
+from blackstart.model.results.fix_record import load_fix
 from blackstart.model.results.fixes import (
     INSPECT,
     Fix,
@@ -34,7 +35,7 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.results.monitor_results import READABLE, STAYS_UP
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.results.verify_result import RESULT_FORMAT, ObservedBoot
 from blackstart.model.values.printable import printable
 from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
@@ -131,6 +132,7 @@ def document(
     """Return the result as JSON data, with each finding numbered for ``blackstart explain``."""
     accepted = {(item.finding.key, item.finding.problem): item for item in decision.accepted}
     return {
+        "format": RESULT_FORMAT,
         "site": site,
         "act": decision.act,
         "taken_at": taken_at,
@@ -164,7 +166,8 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     yield "check", finding["claim"]
     for key in ("problem", "fix", "incident", "not_applicable"):
         if key == "fix" and finding.get(key):
-            yield label_of(finding[key]), for_pasting(finding[key])
+            fix = load_fix(finding)
+            yield label_of(fix), for_pasting(fix)
         elif finding.get(key):
             yield key.replace("not_applicable", "n/a"), finding[key]
     yield from (("note", it) for it in finding.get("notes", ()))
@@ -174,7 +177,8 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
         cause = finding["because"]
         yield "cause", cause["problem"]
         if cause["fix"] and not finding.get("fix"):
-            yield label_of(cause["fix"]), for_pasting(cause["fix"])
+            fix = load_fix(cause)
+            yield label_of(fix), for_pasting(fix)
     for item in finding["evidence"]:
         yield "evidence", item
     yield "impact", f"{_IMPACTS.get(finding['breaks'], finding['breaks'])} ({finding['severity']})"

@@ -188,6 +188,7 @@ class DrillMonitoringReader:
                 verdict=item.verdict,
                 reason=item.text,
                 evidence=evidence,
+                path=item.path,
             )
         failing = {item.machine for item in self.results.items if item.verdict is not Verdict.PASS}
         for machine in (name for name in self.results.machines if name not in failing):

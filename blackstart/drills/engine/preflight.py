@@ -58,7 +58,7 @@ from blackstart.model.hypervisors.restore_points import (
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import DRILL_FORMAT, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
 from blackstart.model.site.site_kind import SiteKind
@@ -375,6 +375,7 @@ class DrillPreflight:
             numbered["chain"] = next_chain_link(terms.drills, inventory.site).document()
         self.log.write(
             "drill.begin",
+            format=DRILL_FORMAT,
             scenario=terms.scenario,
             **site_fields(inventory.site, self.site.kind),
             targets=list(dict.fromkeys(fault.target for fault in self.faults)),

@@ -70,6 +70,7 @@ from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.host_comparison import service_path
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
@@ -329,6 +330,7 @@ class DrillExecutor:
                         verdict=Verdict.FAIL,
                         reason=reason,
                         evidence=(f"{AFFECTED}: {key}",),
+                        path=service_path(self._fault.target, key),
                     )
                 )
         elif not proof.holds:

@@ -7,9 +7,6 @@ from dataclasses import dataclass, field, replace
 from datetime import date
 
 from blackstart.model.hosts.races import StartupRaceDiagnosis
-from blackstart.model.results.fixes import (
-    append_fix,
-)
 from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
@@ -157,8 +154,9 @@ def judge_damage(
 
 
 def _judge_item(inventory: Inventory, host: str, item: RecoveryItemResult) -> Judgement:
-    reason = append_fix(item.reason, for_login_of(host, inventory, item.problem.fix_on(host)))
-    return _judgement(host, item.verdict, reason, *item.evidence)
+    judgement = _judgement(host, item.verdict, item.reason, *item.evidence)
+    fix = for_login_of(host, inventory, item.problem.fix_on(host))
+    return judgement.model_copy(update={"path": item.path}).with_fix(fix)
 
 
 def _judgement(host: str, verdict: Verdict, reason: str, *evidence: str) -> Judgement:

@@ -7,16 +7,26 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from datetime import date
 from enum import StrEnum
+from operator import not_
 from typing import Any, Literal
 
-from pydantic import TypeAdapter, model_validator
+from pydantic import (
+    Field,
+    SerializerFunctionWrapHandler,
+    TypeAdapter,
+    ValidatorFunctionWrapHandler,
+    field_serializer,
+    field_validator,
+    model_validator,
+)
 
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
-from blackstart.model.results.fix_record import RecordWithFix
+from blackstart.model.results.fix_record import RecordWithFix, dump_fix_data, with_loaded_fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.model.values.observed import Record
@@ -118,6 +128,7 @@ class Finding(RecordWithFix):
         notes: For a failure from the site's record: its age, and the commands that close it.
         path: For a difference between two states of a host: its name in ``tolerate:``.
         services: The units and containers that are affected by the ``items``.
+        predicted_by: For a loss: the checks that had failed for its service before the reboot.
     """
 
     check: str
@@ -140,6 +151,18 @@ class Finding(RecordWithFix):
     path: str | None = None
     services: tuple[str, ...] = ()
     origin: FindingOrigin = FindingOrigin.CHECK
+    predicted_by: tuple[str, ...] = Field(default=(), exclude_if=not_)
+
+    @field_validator("because", mode="wrap")
+    @classmethod
+    def _load_cause(cls, data: Any, validate: ValidatorFunctionWrapHandler) -> Any:
+        fields = with_loaded_fix(data)
+        cause = validate(fields)
+        return cause if fields is data else replace(cause, fix=fields["fix"])
+
+    @field_serializer("because", mode="wrap", when_used="unless-none")
+    def _dump_cause(self, cause: FindingRootCause, serialize: SerializerFunctionWrapHandler) -> Any:
+        return serialize(cause) | dump_fix_data(cause.fix)
 
     @model_validator(mode="before")
     @classmethod

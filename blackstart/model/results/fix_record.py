@@ -40,16 +40,20 @@ def load_fix(fields: Mapping[str, Any]) -> str:
     return str(fields.get("fix", ""))
 
 
+def with_loaded_fix(data: Any) -> Any:
+    """Replace the ``fix`` and ``fix_data`` of a record's JSON with a ``Fix``."""
+    if not isinstance(data, dict) or FIX_DATA not in data:
+        return data
+    return {key: value for key, value in data.items() if key != FIX_DATA} | {"fix": load_fix(data)}
+
+
 class RecordWithFix(Record):
     """A record whose ``fix`` may be a ``Fix``. Its JSON then has ``fix_data`` beside the text."""
 
     @model_validator(mode="before")
     @classmethod
     def _load_fix_data(cls, data: Any) -> Any:
-        if not isinstance(data, dict) or FIX_DATA not in data:
-            return data
-        fields = {key: value for key, value in data.items() if key != FIX_DATA}
-        return fields | {"fix": load_fix(data)}
+        return with_loaded_fix(data)
 
     @field_validator("fix", mode="wrap", check_fields=False)
     @classmethod

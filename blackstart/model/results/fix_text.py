@@ -38,6 +38,7 @@ _CHANGING = {*_WRITERS, "blackstart", "kubectl", "mount", "tee"}
 
 _COMMANDS = re.compile(rf"(?:{QUOTED}|(?!{COMMENT}).)*", re.DOTALL)
 _STEP = re.compile(rf"(?:{QUOTED}|>&|[^;&|\n])+")
+_CLAUSE = re.compile(rf"(?:[:,] | run )?((?:{QUOTED}|>&|(?![:,] | run |(?<= )[#(])[^;&|`\n])+)")
 _PLACE = re.compile(r"(?:^|(?<=; ))on (a server|each node|[\w.-]+): ")
 _PREFIX = re.compile(r"^(?:sudo |\w+=\S* |\S*/(?=[\w.-]+ )|python[\d.]* -m )+")
 _PROSE = re.compile(r"[,:] | \(| (?:and|or|the|then|it)(?: |$)|\.\.\.")
@@ -113,22 +114,41 @@ def _effects(commands: str) -> Iterator[_FixCommandEffect]:
         program = step.partition(" ")[0]
         if _PROSE.search(unquoted) or _PLACEHOLDER.search(unquoted):
             yield _FixCommandEffect.UNUSABLE
-        elif script := re.fullmatch(rf"(?:sh|bash|runuser .*?) -c ((?:{QUOTED})+)", step):
-            yield from _effects(shlex.split(script[1])[0])
-        elif inner := re.match(r"(?:runuser|qm guest exec|pct exec|incus exec) .*?-- (.+)", step):
-            yield from _effects(inner[1])
-        elif program in _NEUTRAL:
-            yield (
-                _FixCommandEffect.CHANGES
-                if re.search(r" >>? ?['/]", unquoted)
-                else _FixCommandEffect.READS
-            )
-        elif program not in _CHANGING or _NEEDS_JUDGEMENT.search(step):
+        elif inner := _inner_command(step):
+            yield from _effects(inner)
+        elif program not in _NEUTRAL and (
+            program not in _CHANGING or _NEEDS_JUDGEMENT.search(step)
+        ):
             yield _FixCommandEffect.UNUSABLE
         else:
-            verb = _VERB.search(unquoted)
-            only_reads = _ONLY_READS.match(unquoted) or (verb and verb["reads"])
-            yield _FixCommandEffect.READS if only_reads else _FixCommandEffect.CHANGES
+            yield _FixCommandEffect.CHANGES if _changes(step) else _FixCommandEffect.READS
+
+
+def _inner_command(step: str) -> str:
+    """Return the command line that a step passes to a shell, another user or a guest, if any."""
+    if script := re.fullmatch(rf"(?:sh|bash|runuser .*?) -c ((?:{QUOTED})+)", step):
+        return shlex.split(script[1])[0]
+    inner = re.match(r"(?:runuser|qm guest exec|pct exec|incus exec) .*?-- (.+)", step)
+    return inner[1] if inner else ""
+
+
+def _changes(step: str) -> bool:
+    unquoted = re.sub(QUOTED, "''", step)
+    if re.search(r" >>? ?(?!/dev/null)['/~]", unquoted):
+        return True
+    verb = _VERB.search(unquoted)
+    only_reads = _ONLY_READS.match(unquoted) or (verb and verb["reads"])
+    return step.partition(" ")[0] in _CHANGING and not only_reads
+
+
+def changing_commands(text: str) -> Iterator[str]:
+    """Yield each command that changes a host, even in a sentence or a comment."""
+    for clause in _CLAUSE.findall(re.sub(r"(?<=\w)'(?=s\b)", "", text)):
+        step = _PREFIX.sub("", clause.strip(" #("))
+        if inner := _inner_command(step):
+            yield from changing_commands(inner)
+        elif _changes(step) and not re.match(r"blackstart |mount [^-/']", step):
+            yield step
 
 
 def is_command_line(commands: str) -> bool:

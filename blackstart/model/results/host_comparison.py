@@ -16,6 +16,13 @@ COPY_OF = "copy of "
 COLUMNS = ("host", "result", "item", "before", "after", "details")
 
 
+def service_path(host: str, key: str) -> str:
+    """Return the path in ``tolerate:`` of a unit, ``container NAME`` or ``podman NAME``."""
+    engine, _, name = key.rpartition(" ")
+    topic = {"": "units", "container": "containers"}.get(engine, engine)
+    return f"hosts/{host}/{topic}/{name}"
+
+
 class HostStateDifference(Record):
     """One difference. ``path`` names it in ``tolerate:``, and ``details`` explain it."""
 

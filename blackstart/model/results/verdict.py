@@ -8,9 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import StrEnum
+from operator import not_
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import Field
 
+from blackstart.model.results.fix_record import RecordWithFix
+from blackstart.model.results.fixes import append_fix
+
+DRILL_FORMAT = 2
+"""The format of a drill's journal and summary. In format 1, paths and fixes are in sentences."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 
@@ -38,15 +44,34 @@ def worst(verdicts: Iterable[Verdict]) -> Verdict:
     return Verdict.UNPROVEN
 
 
-class Judgement(BaseModel):
-    """The verdict of one invariant or check on one target, with its evidence."""
+class Judgement(RecordWithFix):
+    """The verdict of one invariant or check on one target, with its evidence.
 
-    model_config = ConfigDict(frozen=True, extra="forbid")
+    Unset optional fields are not stored, because evidence packs have the digests of older drills.
+
+    Attributes:
+        reason: The complete text for display, which ends with the fix if there is one.
+        path: The failed item, as ``tolerate:`` names it.
+        cause: The reason without the fix.
+    """
 
     name: str
     target: str
     verdict: Verdict
     reason: str
     evidence: tuple[str, ...] = ()
+    path: str = Field(default="", exclude_if=not_)
+    cause: str = Field(default="", exclude_if=not_)
+    fix: str = Field(default="", exclude_if=not_)
     measured_s: float | None = Field(default=None, exclude=True)
     """A time that forecasts use. A journal has it in a ``MEASURED`` step."""
+
+    @property
+    def problem(self) -> str:
+        """The reason, without any fix."""
+        return self.cause or self.reason
+
+    def with_fix(self, fix: str) -> Judgement:
+        """Return this judgement with a suggestion."""
+        update = {"reason": append_fix(self.problem, fix), "cause": self.problem, "fix": fix}
+        return self.model_copy(update=update) if fix else self

@@ -10,10 +10,13 @@ from pydantic import AwareDatetime, ConfigDict, Field, field_validator
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import Finding
+from blackstart.model.results.fix_record import FIX_DATA
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 
+RESULT_FORMAT = 2
+"""Format 1 has no ``format`` key. Its fixes are only text, and may be withdrawn."""
 VERDICTS = {"go": Verdict.PASS, "no-go": Verdict.FAIL, "unproven": Verdict.UNPROVEN}
 
 
@@ -80,6 +83,7 @@ class VerifyResult(Record):
 
     model_config = ConfigDict(extra="allow")
 
+    format: int = Field(default=RESULT_FORMAT, ge=1, le=RESULT_FORMAT)
     act: str | None
     taken_at: AwareDatetime
     began_at: AwareDatetime | None = None
@@ -93,7 +97,7 @@ class VerifyResult(Record):
     def _drop_derived_keys(cls, findings: object) -> object:
         if not isinstance(findings, list):
             return findings
-        known = Finding.model_fields.keys()
+        known = {*Finding.model_fields, FIX_DATA}
         return [
             {key: it[key] for key in known & it.keys()} if isinstance(it, dict) else it
             for it in findings

@@ -52,6 +52,7 @@ class CauseWithRegressions:
         expired: The ``tolerate:`` entry that covered it until it expired.
         other_paths: The paths of the other ports, units and containers among its consequences.
         onset: How far into a drill's outage it began.
+        predicted_by: The checks that had failed for its service before the reboot.
     """
 
     problem: StateRegression
@@ -63,6 +64,7 @@ class CauseWithRegressions:
     log: tuple[str, ...] = ()
     onset: str = ""
     other_paths: tuple[str, ...] = ()
+    predicted_by: tuple[str, ...] = ()
 
     @property
     def status(self) -> RecoveryPendingReason:
@@ -115,6 +117,7 @@ class RecoveryItemResult:
     reason: str
     evidence: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
+    predicted_by: tuple[str, ...] = ()
 
     @property
     def item(self) -> str:
@@ -193,6 +196,7 @@ class RecoveryAssessment:
                 loss.reason,
                 loss.evidence,
                 services_of((loss.problem, *loss.consequences), self.before),
+                loss.predicted_by,
             )
             for loss in self.losses
         ]

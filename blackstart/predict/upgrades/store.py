@@ -17,8 +17,8 @@ from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private
 
 STATES = VERIFIED / "before-upgrade"
-FORMAT = 5
-"""Formats 1 to 4 lack some fields, which all have defaults."""
+FORMAT = 6
+"""Formats 1 to 5 lack some fields, which all have defaults."""
 
 
 class PreUpgradeState(Record):
@@ -32,7 +32,7 @@ class PreUpgradeState(Record):
 
 def load_state(file: Path) -> PreUpgradeState | None:
     """Load a saved state, or return ``None`` if there is no file. Raises ``UnusableFile``."""
-    return load_record(file, PreUpgradeState)
+    return load_record(file, PreUpgradeState, proven_fixes_since=6)
 
 
 def save_state(file: Path, kept: PreUpgradeState) -> None:

@@ -110,7 +110,7 @@ def _failure_events(finding: TrackedFinding) -> Iterator[_RepairEvent]:
     if len(finding.failed_in) > 1:
         where += f", and in {len(finding.failed_in) - 1} more since"
     yield _RepairEvent("Failed", f"{format_minute(finding.since)}, {where}", finding.found_by)
-    yield _RepairEvent("Why", without_log_metadata(finding.cause))
+    yield _RepairEvent("Why", without_log_metadata(finding.problem))
 
 
 def _repair_events(finding: TrackedFinding) -> Iterator[_RepairEvent]:
@@ -140,7 +140,7 @@ def _next_steps(
 ) -> Iterator[_RepairEvent]:
     if finding.state is FindingState.REPAIRED:
         yield _RepairEvent("Retested", "not yet; the next drill of this fault and target does that")
-    elif fix := finding.fix or finding.results[0].fix:
+    elif fix := finding.present_fix:
         yield _RepairEvent(label_of(fix).capitalize(), for_pasting(fix))
     if finding.state is FindingState.RUNNING and site.status is not None:
         command = blackstart_command(

@@ -26,6 +26,7 @@ from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.service_outages import HostOutages, Measure
+from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results import host_comparison, monitor_results
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.questions import repeats_comparison
@@ -37,6 +38,7 @@ from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
+from blackstart.reports.drill.migration import migrate_comparison, migrate_judgement
 from blackstart.reports.drill.recovery_times import (
     FaultHoldDuration,
     GuestRecovery,
@@ -162,6 +164,7 @@ class DrillSummary(SummaryRecord):
     fault_duration_s: float | None = None
     memory: MemoryPressureImpact | None = None
     monitors: MonitoringComparison | None = None
+    format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")
     def _omit_unused_new_fields(self, write: SerializerFunctionWrapHandler) -> dict[str, Any]:
@@ -225,13 +228,29 @@ def stored_summary(directory: Path) -> DrillSummary:
     Raises the same errors as ``summarise``.
     """
     try:
-        return DrillSummary.model_validate_json((directory / FILE_NAME).read_bytes())
+        return _migrated(DrillSummary.model_validate_json((directory / FILE_NAME).read_bytes()))
     except (FileNotFoundError, ValidationError):
         return summarise(directory)
 
 
 def summary_of(recorded: RecordedDrill) -> DrillSummary:
     """Summarise a drill whose directory has already been read."""
+    return _migrated(verbatim_summary(recorded))
+
+
+def _migrated(summary: DrillSummary) -> DrillSummary:
+    if summary.format > 1:
+        return summary
+    update = {
+        "reason": migrate_fixes(summary.reason),
+        "invariants": tuple(map(migrate_judgement, summary.invariants)),
+        "hosts": tuple(map(migrate_comparison, summary.hosts)),
+    }
+    return summary.model_copy(update=update)
+
+
+def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
+    """Summarise a drill in the format of its journal, as an evidence pack needs it."""
     begin, last = recorded.begin_entry, recorded.last_drill_entry
     injected_at = recorded.time_of_step("fault.injecting") or recorded.time_of_step(
         "fault.injected"
@@ -256,6 +275,7 @@ def summary_of(recorded: RecordedDrill) -> DrillSummary:
     curve = memory_curve_of(recorded)
     monitors = recorded.first_entry_data(monitor_results.STEP)
     return DrillSummary(
+        format=begin.data.get("format", 1),
         id=recorded.directory.name,
         scenario=begin.data["scenario"],
         test=begin.data.get("test", begin.data["scenario"]),

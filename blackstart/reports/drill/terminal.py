@@ -23,7 +23,6 @@ from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.model.results.fixes import (
     labelled,
-    split_fix,
 )
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -212,12 +211,12 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
         yield LabelledOutputLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
-    by_reason: dict[tuple[Verdict, str], list[str]] = {}
+    by_reason: dict[tuple[Verdict, str, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
     for item in shown:
-        by_reason.setdefault((item.verdict, item.reason), []).append(f"{item.name} [{item.target}]")
-    for (verdict, reason), names in by_reason.items():
-        problem, fix = split_fix(reason)
+        key = item.verdict, item.problem, item.fix
+        by_reason.setdefault(key, []).append(f"{item.name} [{item.target}]")
+    for (verdict, problem, fix), names in by_reason.items():
         yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
             yield LabelledOutputLine("", f"  {labelled(fix)}")

@@ -29,14 +29,15 @@ from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
-from blackstart.reports.drill.summary import DrillSummary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of, verbatim_summary
 from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 
-FORMAT = 3
+FORMAT = 4
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
-Since format 3, the generated sentences in ``summary.json`` may differ between versions."""
+Since format 3, the generated sentences in ``summary.json`` may differ between versions.
+Format 4 added the path, cause and fix of a failure."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[TrackedFinding, ...])
@@ -98,7 +99,7 @@ def pack(
         for path in sorted(directory.rglob("*"))
         if path.is_file() and not path.is_symlink()
     }
-    files[f"{DRILL}{SUMMARY}"] = _serialise_summary(summary)
+    files[f"{DRILL}{SUMMARY}"] = _serialise_summary(verbatim_summary(recorded))
     places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
     told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
     files[FINDINGS] = _FINDINGS.dump_json(told, indent=1) + b"\n"
@@ -227,7 +228,7 @@ def verify_pack(files: Mapping[str, bytes]) -> EvidenceManifest:
                 path.write_bytes(content)
         try:
             recorded = read_directory(directory)
-            told = summary_of(recorded)
+            told = verbatim_summary(recorded)
         except (JournalError, ValueError, LookupError) as error:
             raise Unproven(f"the pack's journal is invalid: {error}") from error
     if told.simulated:

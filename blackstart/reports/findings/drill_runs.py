@@ -11,16 +11,14 @@ from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
 from blackstart.drills.faults.base import AFFECTED, PLAN
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.guards.open_writes import COMBINED
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.results.finding import path_in_evidence
 from blackstart.model.results.fixes import (
-    split_fix,
+    join_fixes,
 )
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
@@ -46,7 +44,6 @@ _INCIDENTAL = ("notices", "foretold", AFFECTED, COMBINED, LEASE_CLIENTS, strengt
 """The parameters of a plan that do not make it another fault."""
 _RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
-_PARTS = {"": "units", "container": "containers"}
 
 
 def runs_of_drills(
@@ -95,7 +92,7 @@ def finding_ids(summary: DrillSummary) -> tuple[str, ...]:
     """Return IDs that the ``findings`` commands accept for the failures of a drill."""
     failures = filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))
     ids = (
-        id_of((_source(summary), failure.name, _target(summary, failure)), _path(failure))
+        id_of((_source(summary), failure.name, _target(summary, failure)), failure.path)
         for failure in failures
     )
     return tuple(dict.fromkeys(ids))
@@ -151,7 +148,7 @@ def _combine(
     by_path: dict[str, list[Judgement]] = {}
     for judgement in judgements:
         if judgement.verdict is Verdict.FAIL:
-            by_path.setdefault(_path(judgement), []).append(judgement)
+            by_path.setdefault(judgement.path, []).append(judgement)
     causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
     is_complete = fault_took_effect(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
     return CheckResultInRun(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
@@ -160,8 +157,8 @@ def _combine(
 def _cause(
     summary: DrillSummary, path: str, failures: Sequence[Judgement], details: FailureDetails
 ) -> CheckResultInRun:
-    problem = "; ".join(dict.fromkeys(failure.reason for failure in failures))
-    fix = split_fix(problem)[1] if path else ""  # a journal has it only in the reason
+    problem = "; ".join(dict.fromkeys(failure.problem for failure in failures))
+    fix = join_fixes(failure.fix for failure in failures)
     # The undo has restarted what did not restart by itself.
     works = (
         failures[0].name == EngineVerdictReason.NOT_HEALED and summary.marks.reverted_at is not None
@@ -173,17 +170,6 @@ def _cause(
 
 def _target(summary: DrillSummary, judgement: Judgement) -> str:
     return summary.site if judgement.name in _RENUMBERED else judgement.target
-
-
-def _path(judgement: Judgement) -> str:
-    """Return the path of a lost item, or of a service that did not return with a fault's target."""
-    if judgement.name in (CAME_BACK, EngineVerdictReason.FIRST_BOOT, MONITORS_AGREE):
-        return path_in_evidence(judgement.evidence)
-    label, _, key = "".join(judgement.evidence[:1]).partition(": ")
-    if (judgement.name, label) != (EngineVerdictReason.NOT_HEALED, AFFECTED):
-        return ""
-    engine, _, name = key.rpartition(" ")
-    return f"hosts/{judgement.target}/{_PARTS.get(engine, engine)}/{name}"
 
 
 def _consequences(summary: DrillSummary, path: str) -> Iterator[str]:

@@ -34,11 +34,12 @@ from blackstart.reports.findings.tracked_finding import (
 )
 from blackstart.runtime.permissions import private_directory, private_file, write_private
 
-FORMAT = 6
+FORMAT = 7
 """Format 1 has no ``boots``, and its findings have no ``details``. In format 2, boots have no
 ``coverage``, and results no ``origin``, ``path`` or ``services``. Format 3 has no races.
 In format 4, boots have no ``warnings``, and their coverage does not name what is missing.
-Format 5 has one finding for all losses of a host, and no repairs."""
+Format 5 has one finding for all losses of a host, and no repairs. In format 6, fixes are only
+text, and may be withdrawn."""
 WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
@@ -81,7 +82,9 @@ def findings_file(drills: Path, site: str) -> Path:
 def read(file: Path) -> FindingStore:
     """Read a findings file; a missing one is empty. Raises ``UsageError`` if it is damaged."""
     remedy = "restore it from a backup, or move it away and lose the findings' owners and due dates"
-    return load_record(file, FindingStore, remedy) or FindingStore(site=file.stem)
+    return load_record(file, FindingStore, remedy, proven_fixes_since=7) or FindingStore(
+        site=file.stem
+    )
 
 
 def update_under_lock(file: Path, act: Callable[[FindingStore], FindingStore]) -> FindingStore:
@@ -103,7 +106,7 @@ def update_under_lock(file: Path, act: Callable[[FindingStore], FindingStore]) -
 def migrated(book: FindingStore, drills: Path) -> FindingStore:
     """Return findings of any format in the current one, with the help of their drills."""
     findings = [with_drill_details(finding, drills, book.site) for finding in book.findings]
-    if book.format < FORMAT:
+    if book.format <= 5:
         findings = [cause for finding in findings for cause in split_by_cause(finding, drills)]
     return book.model_copy(update={"format": FORMAT, "findings": tuple(findings)})
 

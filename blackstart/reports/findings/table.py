@@ -158,7 +158,7 @@ def _build_findings_table(
 def _describe_finding(item: TrackedFinding, inventory: Inventory, today: date) -> str:
     """Return a finding's problem; if it is closed or accepted, say when or why instead."""
     if item.closed is not None:
-        return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}: {item.cause}"
+        return f"closed {item.closed:%Y-%m-%d} by {item.closed_by}: {item.problem}"
     problem = item.describe(datetime.now(UTC))
     if settings := describe_settings(item):
         problem += f" (to close it, drill with {settings})"

@@ -27,7 +27,6 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import (
     append_fix,
-    split_fix,
 )
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict, worst
@@ -178,33 +177,32 @@ class TrackedFinding(RecordWithFix):
         return self.item.split("/", 2)[-1].removeprefix("units/") or self.target
 
     @property
-    def cause(self) -> str:
-        """The problem as it was found, without the fix."""
-        return self._without_fix(self.problem)
-
-    def _without_fix(self, text: str) -> str:
-        cause, fix = split_fix(text)
-        return cause if fix == self.fix else text
-
-    @property
     def present_problem(self) -> str:
         """The problem in words that are true in the present state."""
-        found = f'the drill of {self.seen:%Y-%m-%d} reported "{self.cause}"'
+        report = f'the drill of {self.seen:%Y-%m-%d} reported "{self.problem}"'
         if self.state is FindingState.REPAIRED:
-            return f"{self.subject} is repaired, and awaits its retest; {found}"
+            return f"{self.subject} is repaired, and awaits its retest; {report}"
         if self.state is not FindingState.RUNNING:
-            return self.problem if self.cause == self.problem else append_fix(self.cause, self.fix)
+            return self.problem
         doubt = "its cause is not known to be repaired"
         if self.details.retest_failed:
             doubt = "a retest has failed, so you must confirm its repair"
-        return append_fix(f"{self.subject} works now, but {doubt}; {found}", self.fix)
+        return f"{self.subject} works now, but {doubt}; {report}"
+
+    @property
+    def present_fix(self) -> str:
+        """The suggestion for the finding or its root cause, unless it is already repaired."""
+        if self.state is FindingState.REPAIRED:
+            return ""
+        if self.fix or not self.details.results:
+            return self.fix
+        first = self.details.results[0]
+        return first.fix or (first.because.fix if first.because else "")
 
     def describe(self, now: datetime) -> str:
-        """Return the present problem with the age of that knowledge; a fix stays at the end."""
-        present = self.present_problem
-        text = self._without_fix(present)
-        age = format_age(self.checked or self.seen, now)
-        return f"{text} (last read {age}){present.removeprefix(text)}"
+        """Return the present problem with the age of that knowledge, and a drill's fix."""
+        text = f"{self.present_problem} (last read {format_age(self.checked or self.seen, now)})"
+        return text if self.source == VERIFY else append_fix(text, self.present_fix)
 
     def with_details(self, **changes: object) -> TrackedFinding:
         """Return this finding with some of its details replaced."""
@@ -228,6 +226,7 @@ class TrackedFinding(RecordWithFix):
             breaks=FindingImpact.BOOT,
             claim=f"{self.name} has passed since it last failed.",
             problem=self.present_problem,
+            fix=self.present_fix,
             path=self.item or None,
             touches=self.details.targets,
             services=self.details.services,

@@ -399,10 +399,10 @@ def _add_finding_row(parent: Element, site: StoredSiteStatus, item: TrackedFindi
     names_target = problem.startswith(f"{item.target} ")
     target = _add_element(heading, "b", text=item.target)
     target.tail = problem.removeprefix(item.target) if names_target else f": {problem}"
+    if fix := item.present_fix or site.verified.fixes.get(item.claim, {}).get(item.target):
+        _add_element(row, "code", label_of(fix), for_pasting(fix))
     if item.source == VERIFY:
         origin = f"found by verify on {item.since:%Y-%m-%d}"
-        if fix := site.verified.fixes.get(item.claim, {}).get(item.target):
-            _add_element(row, "code", label_of(fix), for_pasting(fix))
     else:
         origin = f"found on {item.since:%Y-%m-%d}"
         scenario = item.source.removesuffix(ON_TWINS)

@@ -23,7 +23,8 @@ from blackstart.model.results.verify_result import VERDICTS, VerifyResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 
-FORMAT = 1
+FORMAT = 2
+"""Format 1 may have withdrawn fixes."""
 MAX_RUNS = 30
 TWIN_BOOTS = "twin_boots"
 
@@ -75,12 +76,15 @@ def log_file(directory: Path, site: str) -> Path:
 
 def read_log(file: Path) -> VerifyHistory:
     """Read a log; a missing one is empty. Raises ``UsageError`` for an unreadable one."""
-    return load_record(file, VerifyHistory, "delete it to start a new log") or VerifyHistory()
+    return (
+        load_record(file, VerifyHistory, "delete it to start a new log", proven_fixes_since=2)
+        or VerifyHistory()
+    )
 
 
 def read_result(file: Path) -> VerifyResult | None:
     """Read a stored result of ``verify``, if there is one. Raises ``UsageError``."""
-    return load_record(file, VerifyResult, "delete it and verify again")
+    return load_record(file, VerifyResult, "delete it and verify again", proven_fixes_since=2)
 
 
 def read_verifications(directory: Path, inventory: Inventory) -> tuple[VerifyHistory, list[str]]:

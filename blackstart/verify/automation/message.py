@@ -10,7 +10,6 @@ from pathlib import Path
 
 from blackstart.model.results.fixes import (
     labelled,
-    split_fix,
 )
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict, worst
@@ -121,9 +120,9 @@ def _causes_and_fixes(
     if summary.verdict is Verdict.FAIL:
         results = run_of_drill(summary, recorded.directory, inventory).said
         return {
-            f"{name} [{target}]: {problem}": fix
+            f"{name} [{target}]: {cause.problem}": cause.fix
             for (name, target), result in results.items()
-            for problem, fix in (split_fix(cause.problem) for cause in result.causes.values())
+            for cause in result.causes.values()
         }
     unproven = summary.judgements_with(Verdict.UNPROVEN)
     own = [item for item in unproven if not repeats_comparison(item)] or unproven

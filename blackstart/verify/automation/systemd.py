@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 import pwd
 import re
-import shlex
 import subprocess
 from collections.abc import Mapping
 from contextlib import suppress
@@ -17,6 +16,7 @@ from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
 from blackstart.linux.systemd import parse_properties
+from blackstart.model.repairs.units import enable_linger
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(30.0)
@@ -39,7 +39,7 @@ def logout_warning() -> str:
         user = str(os.geteuid())
     if os.geteuid() == 0 or os.path.lexists(LINGER_DIRECTORY / user):
         return ""
-    fix = f"sudo loginctl enable-linger {shlex.quote(user)}"
+    fix = enable_linger(user).with_sudo()
     return f"the timer stops when you log out; to keep it running: {fix}"
 
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision
+from blackstart.model.results.fixes import join_fixes
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ClusterStatus, NodeLossImpact
 from blackstart.model.site.inventory import Inventory
@@ -93,7 +94,7 @@ def describe_clusters(
 def end_of_maintenance(clusters: Iterable[Cluster], hosts: Collection[str]) -> str:
     """Return the commands that undo what the owner has set on hosts for their reboot, if any."""
     damage = (item for cluster in clusters for item in find_cluster_problems(cluster))
-    return "; ".join(item.fix for item in damage if item.is_deliberate and item.host in hosts)
+    return join_fixes(item.fix for item in damage if item.is_deliberate and item.host in hosts)
 
 
 def is_peer(client: DependentService, clusters: Iterable[Cluster]) -> bool:

@@ -156,19 +156,20 @@ def loss_findings(
             evidence=(source, *item.evidence),
             items=(item.item,),
             services=item.services,
+            predicted_by=item.predicted_by,
             path=item.path if is_stored else None,
             touches=tuple(filter(None, (beside and beside.host, item.problem.node))),
         )
 
 
 def without_joined_checks(findings: Iterable[Finding], decision: GoNoGoDecision) -> list[Finding]:
-    """Omit each failed check whose items are all lost, if the blockers for those name the check."""
+    """Omit each failed check whose items are all lost, if it has predicted those blockers."""
 
     def is_joined(finding: Finding) -> bool:
         lost = {
             name
             for loss in decision.blockers
-            if loss.key == (CAME_BACK, finding.target) and f" {finding.check} " in loss.problem
+            if loss.key == (CAME_BACK, finding.target) and finding.check in loss.predicted_by
             for name in loss.affected
         }
         return finding.verdict is Verdict.FAIL and bool(finding.items) and lost >= {*finding.items}

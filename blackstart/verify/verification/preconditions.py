@@ -32,6 +32,7 @@ from blackstart.model.results.finding import (
     FindingOrigin,
     Severity,
 )
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import GROUP, NEVER_DOWN
@@ -192,7 +193,9 @@ def _with_problem(finding: Finding, problem: PreconditionProblem) -> Finding:
     verdict, severity = _RESULTS[problem.effect]
     fix = problem.fix
     if finding.check == LOCKS:
-        fix = f"wait for its task to finish; if it has none, run on {problem.host}: {fix}"
+        fix = Fix.parse(fix).as_advice(
+            f"wait for its task to finish; if it has none, run on {problem.host}"
+        )
     return finding.model_copy(
         update={
             "verdict": verdict,

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
 from blackstart.drivers import sections
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import HostState
@@ -135,7 +136,9 @@ def with_side_effects(
         if removal is None or removal.is_named or loss.is_pending:
             return loss
         cause = f"; the package manager removed {removal.package} as a side effect"
-        fix = f"apt install {shlex.quote(removal.package)}"
+        fix = Fix.advice(
+            f"reinstall the package {removal.package}, and check what that would remove"
+        )
         update = {"text": loss.problem.text + cause, "fix": fix, "final": True}
         problem = loss.problem.model_copy(update=update)
         return replace(loss, problem=problem, explanation=loss.explanation + cause)

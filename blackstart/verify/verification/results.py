@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import UsageError
+from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results.finding import (
     Finding,
 )
@@ -26,6 +27,8 @@ def load_result(file: Path) -> dict[str, Any] | None:
     if (result := read_result(file)) is None:
         return None
     document: dict[str, Any] = json.loads(file.read_bytes())
+    if "format" not in document:
+        document = migrate_fixes(document)
     pairs = zip(result.findings, document.get("findings", ()), strict=False)
     findings = [
         finding.model_dump(mode="json", exclude_none=True) | stored for finding, stored in pairs

@@ -24,10 +24,10 @@ from blackstart.runtime.directories import VERIFIED, site_path, user_state_direc
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.redaction import without_secrets
 
-FORMAT = 4
+FORMAT = 5
 """Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
 
-All these fields have defaults.
+All these fields have defaults. Up to format 4, fixes are only text, and may be withdrawn.
 """
 PLAN_LASTS = timedelta(days=1)
 
@@ -170,7 +170,9 @@ def memory_file(inventory: Inventory, host: str, *, named: bool = False) -> Path
 def read_memory(file: Path) -> StoredHostRecord:
     """Read a host's file; a missing one is empty. Raises ``UsageError``."""
     return (
-        load_record(file, StoredHostRecord, "delete it to record the host anew")
+        load_record(
+            file, StoredHostRecord, "delete it to record the host anew", proven_fixes_since=5
+        )
         or StoredHostRecord()
     )
 

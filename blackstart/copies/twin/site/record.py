@@ -12,8 +12,9 @@ from blackstart.drills.safety.journal import DrillJournal, site_fields
 from blackstart.drills.safety.options import unused_path
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.time import SystemClock
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -26,21 +27,19 @@ SCENARIO = "test_cold_start"
 def record_failed_boot(
     drills: Path,
     inventory: Inventory,
-    failures: Iterable[tuple[str, str]],
+    failures: Iterable[tuple[str, str, str]],
     environment: Mapping[str, str],
 ) -> None:
-    """Write a drill's directory below ``drills``; each failure is a machine and its problem.
+    """Write a drill's directory below ``drills``; each failure is a machine, problem and fix.
 
     Raises ``JournalError`` or ``OSError`` if writing fails.
     """
     site = inventory.site
     directory = unused_path(drills / f"{datetime.now(UTC):%Y%m%d-%H%M%S}-{SCENARIO}-{site}")
-    by_node: dict[str, list[str]] = {}
-    for machine, problem in failures:
-        by_node.setdefault(node_of(inventory, machine), []).append(problem)
     with closing(DrillJournal(directory, SystemClock())) as journal:
         journal.write(
             "drill.begin",
+            format=DRILL_FORMAT,
             scenario=f"{SCENARIO}[{site}]",
             **site_fields(site, SiteKind.TWIN),
             targets=[site],
@@ -52,13 +51,13 @@ def record_failed_boot(
             environment=dict(environment),
             subjects=[],
         )
-        for node, problems in by_node.items():
+        for machine, problem, fix in failures:
             judgement = Judgement(
                 name=EngineVerdictReason.FIRST_BOOT,
-                target=node,
+                target=node_of(inventory, machine),
                 verdict=Verdict.FAIL,
-                reason="; ".join(problems),
-            )
+                reason=problem,
+            ).with_fix(Fix.parse(fix).on(machine))
             journal.write("judgement", **judgement.model_dump(mode="json"))
         journal.write("drill.end", verdict=Verdict.FAIL)
     write_files(directory, pictures=False)

@@ -11,7 +11,6 @@ from blackstart.model.outages.operation import REBOOT, PlannedOperation
 from blackstart.model.results.finding import Finding, Severity, is_critical_failure
 from blackstart.model.results.fixes import (
     labelled,
-    split_fix,
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
@@ -109,8 +108,8 @@ def _fit(line: str) -> str:
 
 def _without_repeated_causes(line: str, compared: FindingChanges) -> str:
     for finding in (*compared.new[:MAX_ITEMS], *compared.changed[:MAX_ITEMS]):
-        if cause := split_fix(finding.problem)[0]:
-            line = line.replace(cause, "see above")
+        if finding.problem:
+            line = line.replace(finding.problem, "see above")
     return line
 
 
@@ -119,15 +118,14 @@ def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = 
     by_text: dict[str, Finding] = {}
     for finding in sorted(findings, key=lambda it: it.severity is not Severity.CRITICAL):
         text = finding.because.problem if finding.because else finding.problem
-        if finding.because is None and finding.target not in split_fix(text)[0]:
+        if finding.because is None and finding.target not in text:
             text = f"{finding.target}: {text}"
         by_text.setdefault(text, finding)
     lines = []
     for text, finding in list(by_text.items())[:MAX_ITEMS]:
-        cause, fix = text, (finding.because.fix if finding.because else "") or finding.fix
-        if not fix:  # a drill's finding ends in its fix
-            cause, fix = split_fix(text)
-        lines.append(f"{label}{' (warning)' * (finding.severity is Severity.WARNING)}: {cause}")
+        fix = (finding.because.fix if finding.because else "") or finding.fix
+        heading = f"{label} (warning)" if finding.severity is Severity.WARNING else label
+        lines.append(f"{heading}: {text}")
         if with_fix and fix:
             lines.append(f"  {labelled(fix)}")
         lines += [f"  {it}" for it in finding.notes if with_fix and f"  {it}" not in lines]

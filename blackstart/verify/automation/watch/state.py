@@ -21,9 +21,9 @@ from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 from blackstart.verify.automation.watch.timing import format_time
 
-FORMAT = 4
+FORMAT = 5
 """Format 1 has no ``boots``. In format 2, findings have no ``origin``, ``path`` or ``services``.
-Format 3 has no ``obstacles``.
+Format 3 has no ``obstacles``. In format 4, fixes are only text, and may be withdrawn.
 """
 DIRECTORY = VERIFIED.parent / "watch"
 DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}
@@ -129,7 +129,9 @@ def state_file(site: str) -> Path:
 
 def read_state(site: str) -> WatchState | None:
     """Read a site's state; return ``None`` if the watch has never run. Raises ``UnusableFile``."""
-    return load_record(state_file(site), WatchState, "the next run of the watch replaces it")
+    return load_record(
+        state_file(site), WatchState, "the next run of the watch replaces it", proven_fixes_since=5
+    )
 
 
 def find_site_of_inventory(inventory_file: Path) -> str | None:

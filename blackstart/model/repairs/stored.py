@@ -1,0 +1,80 @@
+"""Withdraw the untested commands from the fixes that versions up to 0.6.0 stored as text."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from blackstart.model.repairs.units import is_ordinary
+from blackstart.model.results.fix_record import FIX_DATA
+from blackstart.model.results.fix_text import changing_commands
+from blackstart.model.results.fixes import INSPECT, split_fix
+
+WITHDRAWN = "the command of an earlier version was withdrawn; verify again for the current advice"
+
+_HARMLESS = re.compile(
+    r"systemctl (--user )?(enable|start|restart|unmask|add-wants|reset-failed|daemon-reload|edit)\b"
+    r"|(docker|podman) (start|restart|update --restart)|loginctl enable-linger |apt(-get)? update"
+    r"|(qm|pct|incus|virsh( -c \S+)?) (start|resume|autostart) |(qm|pct) set \d+ --onboot 1$"
+    r"|incus config set .* boot\.autostart=true$|.*kubectl .*uncordon "
+)
+_LABEL = r"; (?:fix|inspect): |; (?=on [\w.-]+: )"
+_APPENDED_FIX = re.compile(
+    rf"({_LABEL}|^ +(?:fix|inspect): )(.+?)(?={_LABEL}|; in a stronger drill: |$)", re.MULTILINE
+)
+
+
+def is_withdrawn(fix: str) -> bool:
+    """Return whether a stored fix does more than start or enable an ordinary service or guest."""
+    for command in changing_commands(fix):
+        arguments = command.split()[2:] if command.startswith("systemctl ") else []
+        names = (argument.strip("'") for argument in arguments if not argument.startswith("--"))
+        units = (name if "." in name else f"{name}.service" for name in names)
+        if not _HARMLESS.match(command) or not all(map(is_ordinary, units)):
+            return True
+    return False
+
+
+def migrate_fixes(document: Any, key: str = "") -> Any:
+    """Return the JSON of an earlier version without withdrawn commands.
+
+    A fix at the end of a drill's problem or reason gets its own key. Users' checks keep theirs.
+    """
+    if isinstance(document, list):
+        return [migrate_fixes(element, key) for element in document]
+    if isinstance(document, str):
+        if key in ("fix", "fixes"):
+            return WITHDRAWN if is_withdrawn(document) else document
+        return _APPENDED_FIX.sub(_replace_if_withdrawn, document)
+    if not isinstance(document, dict) or FIX_DATA in document or _is_of_custom_check(document):
+        return document
+    fields = {
+        name: migrate_fixes(value, key if key == "fixes" else name)
+        for name, value in document.items()
+    }
+    if key == "invariants":
+        cause, fix = split_fix(fields["reason"])
+        if fix:
+            fields |= {"cause": cause, "fix": fix}
+    elif "problem" in fields and _is_of_drill(fields):
+        fields["problem"], fix = split_fix(fields["problem"])
+        fields["fix"] = fields.get("fix") or fix
+    return fields
+
+
+def _replace_if_withdrawn(match: re.Match[str]) -> str:
+    if not is_withdrawn(match[2]):
+        return match[0]
+    separator = "; " if match[1].startswith(";") else "  "
+    return f"{separator}{INSPECT}: {WITHDRAWN}"
+
+
+def _is_of_custom_check(fields: dict[str, Any]) -> bool:
+    results = fields.get("details", {}).get("results", ()) if "found_by" in fields else [fields]
+    return bool(results) and all("check" in result and result.get("own") for result in results)
+
+
+def _is_of_drill(fields: dict[str, Any]) -> bool:
+    if "found_by" in fields:
+        return fields.get("source") != "verify"
+    return str(fields.get("check")).startswith("drill_")
