@@ -8,6 +8,7 @@ from blackstart.checking.configuration import (
 from blackstart.checking.directory_users import services_using_path_at_boot
 from blackstart.checking.graph import require_graph_parts_known
 from blackstart.checking.ordering import MOUNT_UNIT_SUFFIXES, expect_no_ordering_cycle
+from blackstart.checking.unit_fixes import start_at_boot_fix
 from blackstart.checking.volatile import (
     VOLATILE_DIRECTORIES,
     container_inputs_from_tmpfs,
@@ -49,6 +50,9 @@ from blackstart.model.hosts.units import (
     services_awaited_by_network_online,
     units_ordered_before,
 )
+from blackstart.model.repairs.journal import persist_journal
+from blackstart.model.repairs.permissions import make_executable
+from blackstart.model.repairs.units import disable_units, enable_linger, enable_units, unmask_units
 from blackstart.predict.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
 from blackstart.predict.graph.failures import shared_failure_domains
 
@@ -82,6 +86,9 @@ __all__ = [
     "container_inputs_from_tmpfs",
     "create_path_at_boot_fix",
     "directories_lost_at_boot",
+    "disable_units",
+    "enable_linger",
+    "enable_units",
     "expect_no_ordering_cycle",
     "find_boot_dependency_cycles",
     "find_boot_script_running",
@@ -90,12 +97,16 @@ __all__ = [
     "has_started_around_target_time",
     "is_created_at_boot",
     "is_unit_started_by_boot_script",
+    "make_executable",
     "next_kernel",
     "paths_missing_at_boot",
+    "persist_journal",
     "require_graph_parts_known",
     "services_awaited_by_network_online",
     "services_using_path_at_boot",
     "shared_failure_domains",
+    "start_at_boot_fix",
     "units_ordered_before",
+    "unmask_units",
     "unreadable_crontab_cause",
 ]

@@ -17,6 +17,7 @@ from blackstart.checking.docker import (
     running_permanent_containers,
     units_starting_container,
 )
+from blackstart.model.repairs.containers import set_restart_policy
 
 __all__ = [
     "BOOT_RESTART_POLICIES",
@@ -34,5 +35,6 @@ __all__ = [
     "matches_compose_project",
     "mounts_not_awaited_by_docker",
     "running_permanent_containers",
+    "set_restart_policy",
     "units_starting_container",
 ]

@@ -32,12 +32,14 @@ from blackstart.model.network.vlans import (
     vlans_lost_at_restart,
 )
 from blackstart.model.outages.subjects import hosts_with_ssh_login
+from blackstart.model.repairs.sysctl import allow_nonlocal_bind
 from blackstart.model.site.virtual_addresses import virtual_addresses_of
 from blackstart.model.values.ip_addresses import canonical_address
 
 __all__ = [
     "DEFAULT_VLAN",
     "address_map",
+    "allow_nonlocal_bind",
     "canonical_address",
     "cluster_address_owners",
     "describe_firewall_rule",

@@ -1,0 +1,36 @@
+"""Choose between a command and advice for a unit that does not start at boot."""
+
+from __future__ import annotations
+
+from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.units import LoadedSystemdUnit
+from blackstart.model.repairs.units import add_to_boot, console_advice, enable_units, is_ordinary
+from blackstart.model.results.fixes import Fix
+
+_ENABLED_BY_INSTALL_SECTION = ("disabled", "generated")
+
+
+def start_at_boot_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
+    """Return the fix that enables a unit, or advice if it sets up the network or mounts."""
+    if unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
+        return Fix.advice(f"copy {unit.file} to /etc/systemd/system, and enable the unit there")
+    if not _is_ordinary_unit(unit, facts):
+        return console_advice("enable", unit.name)
+    if unit.enabled in _ENABLED_BY_INSTALL_SECTION:
+        return enable_units(unit.name)
+    return add_to_boot(unit.name)
+
+
+def _is_ordinary_unit(unit: LoadedSystemdUnit, facts: HostBootFacts) -> bool:
+    """Judge a unit, and any that it triggers, by its name, its commands and its place in a boot."""
+    units = facts.units.value or ()
+    for started in (unit, *(other for other in units if unit.name in other.triggered_by)):
+        commands = (
+            " ".join((command.program, *command.words))
+            for command in facts.boot_commands.value or ()
+            if command.file == started.file or f"/{started.name}.d/" in command.file
+        )
+        successors = (other.name for other in units if started.name in other.after)
+        if not is_ordinary(started.name, commands, successors):
+            return False
+    return True
