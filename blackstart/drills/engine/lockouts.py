@@ -39,6 +39,8 @@ def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
     for firewall in facts.saved_firewalls.value or ():
         if firewall.blocked:
             yield f"the rules in {firewall.file} block {', '.join(firewall.blocked)}"
+    problems = facts.firewall_boot_problems.value or ()
+    yield from (problem.problem for problem in problems if problem.kind == "lockout")
     if nics := facts.nics.value:
         names = {name for nic in nics for name in (nic.name, *nic.other_names)}
         for stanza in facts.ifupdown_interfaces.value or ():

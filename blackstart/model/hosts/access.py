@@ -39,3 +39,18 @@ class FirewallRulesFile(Record):
     blocked: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
     unchecked: str = ""
+
+
+class FirewallBootProblem(Record):
+    """A reason why the firewall would not load at boot, or would block the ssh login in use.
+
+    ``place`` is a file, with its line if that is known. ``doubt`` is the reason why the boot may
+    succeed nevertheless; it is empty if the problem is certain.
+    """
+
+    kind: Literal["load", "lockout"]
+    unit: str
+    place: str
+    problem: str
+    advice: str
+    doubt: str = ""

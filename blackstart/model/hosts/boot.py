@@ -8,7 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from blackstart.model.hosts.access import FirewallRulesFile, SshLoginAfterReboot
+from blackstart.model.hosts.access import (
+    FirewallBootProblem,
+    FirewallRulesFile,
+    SshLoginAfterReboot,
+)
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
 from blackstart.model.hosts.docker import ContainerStarterUnit, DockerFacts
@@ -578,6 +582,8 @@ class HostBootFacts(Record):
     """Whether sshd would accept the present login with its configuration on disk."""
     saved_firewalls: Observed[tuple[FirewallRulesFile, ...]] = _NOT_RECORDED
     """The firewall rules that a boot loads, compared with the live ones."""
+    firewall_boot_problems: Observed[tuple[FirewallBootProblem, ...]] = _NOT_RECORDED
+    """Why the firewall would not load at boot, or would block the present login."""
     unsaved_firewall_rules: Observed[tuple[UnsavedFirewallRule, ...]] = _NOT_RECORDED
     """The owner's firewall and NAT rules that a boot does not restore."""
     unsaved_wireguard_peers: Observed[tuple[UnsavedWireGuardPeer, ...]] = _NOT_RECORDED

@@ -157,9 +157,12 @@ ALLOWED["ping"] = r"-c 1 -w 1 \$address"
 ALLOWED["sed"] += r"|-n /nameserver/s/\^/resolver \$index /p \$file"
 OFFLINE: dict[str, str] = {
     # Only in an empty network namespace, which ends with the command.
-    "nft": rf"-f \S+|{ALLOWED['nft']}",
-    "ip": r"tuntap add dev \S+ mode tap|link add name \S+ type veth",
-    **dict.fromkeys(("iptables-restore", "ip6tables-restore"), r"-n \S+"),
+    "nft": rf"-f \S+|\$@|{ALLOWED['nft']}",
+    "ip": r"tuntap add dev \S+ mode tap|link add name \S+ type veth"
+    r"|link show \S+|link set dev \S+ name \S+",
+    "ipset": rf"\$@|{ALLOWED['ipset']}",
+    **dict.fromkeys(("iptables", "ip6tables"), r"\$@"),
+    **dict.fromkeys(("iptables-restore", "ip6tables-restore"), r"-n \S+|\$@"),
 }
 
 

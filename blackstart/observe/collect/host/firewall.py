@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import ip_address, ip_interface
@@ -38,12 +38,15 @@ from blackstart.model.firewall.rules import (
     ruleset_verdicts,
     tables_for,
 )
-from blackstart.model.hosts.access import FirewallRulesFile
+from blackstart.model.hosts.access import FirewallBootProblem, FirewallRulesFile
 from blackstart.model.hosts.units import LoadedSystemdUnit
 from blackstart.model.hosts.unsaved import UnsavedFirewallRule
-from blackstart.model.values.observed import Observed
+from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.observe.collect.host import firewall_boot
 from blackstart.observe.collect.host.hooks import (
     HOOKS,
+    SystemSettingCommand,
+    boot_statements,
     custom_units_after,
     read_hooks,
     without_restored,
@@ -61,6 +64,7 @@ from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
 
 WIREGUARD = 51820
 MOST_INTERFACES = 8
+_LOGIN = "this ssh login"
 _NOT_SERVED = {("udp", 68), ("udp", 546)}
 """The ports of DHCP clients, which are not services."""
 _FORWARDERS = ("docker-proxy", "conmon")
@@ -72,7 +76,7 @@ _SH = ShellScriptFile(__file__)
 _LIST = ShellScriptFile(live_firewall.__file__)("firewall")
 _OF_HOST = (
     *("connection", "address", "uplink", "forwarding", "listen"),
-    *("current", "booted", "loads", "ufw", "unprivileged"),
+    *("current", "booted", "loads", "ufw", "unprivileged", "planned", "replay"),
 )
 
 
@@ -122,7 +126,7 @@ def _test_connections(
     """
     login = host.login_packet()
     if login is not None:
-        yield f"this ssh login (tcp/{login.port} from {login.source})", login
+        yield f"{_LOGIN} (tcp/{login.port} from {login.source})", login
     network = host.network()
     named = named_addresses(_SOURCE.findall(live))[:MOST_SOURCES]
     for server, packet in network.inbound([*([login.source] if login else []), *named]):
@@ -207,8 +211,9 @@ def _read_listings(
 ) -> FirewallRuleListings:
     """Parse the listings. The rules of the ``parsed`` scripts are known, and raise no doubt."""
     host, files = _split_output(lines)
+    is_comparable = "loads" in host.lines or "planned" not in host.lines
     return FirewallRuleListings(
-        live=parse_firewall(tuple(host.lines["current"])),
+        live=parse_firewall(tuple(host.lines["current"]) if is_comparable else ()),
         saved=parse_firewall(tuple(host.lines["booted"])),
         network=host.network(),
         files=dict(it.partition(" ")[::2] for it in host.lines["loads"]),
@@ -234,9 +239,47 @@ def _unsaved_rules(reader: FactParser) -> Observed[tuple[UnsavedFirewallRule, ..
     return observe(lost.source, partial(with_effects, found.value, lost.value))
 
 
+def _read_boot_problems(
+    host: _HostNetwork,
+    files: Sequence[FirewallRulesFile],
+    units: Sequence[LoadedSystemdUnit],
+    statements: Sequence[SystemSettingCommand],
+) -> tuple[FirewallBootProblem, ...]:
+    if "rules" not in host.lines["replay"]:
+        raise ValueError("the rules cannot be loaded into an empty network namespace")
+    replay = firewall_boot.FirewallReplay(host.lines["replay"], units, statements)
+    problems = [*replay.load_problems()]
+    if login := host.login_packet():
+        live = parse_firewall(tuple(host.lines["current"]))
+        scripts = [script for file in files for script in file.scripts]
+        reported = {file.file for file in files for name in file.blocked if name.startswith(_LOGIN)}
+        lockouts = replay.lockouts(login, live, scripts)
+        problems += (lockout for lockout in lockouts if lockout.place not in reported)
+    return tuple(problems)
+
+
+def _boot_problems(
+    reader: FactParser, files: Sequence[FirewallRulesFile]
+) -> Observed[tuple[FirewallBootProblem, ...]]:
+    host = reader.fact("firewall", lambda lines: _split_output(lines)[0])
+    if host.value is None or "planned" not in host.value.lines:
+        return derive_fact(host, lambda _: ())
+    if "unprivileged" in host.value.lines:
+        return reader.denied("firewall", "the firewall rules")
+    units = reader.fact("units", read_units)
+    statements = boot_statements(reader)
+    if units.value is None or statements.value is None:
+        return propagate_unknown(units if units.value is None else statements)
+    return observe(
+        host.source, partial(_read_boot_problems, host.value, files, units.value, statements.value)
+    )
+
+
 def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
+    files = reader.fact("firewall", read_firewalls)
     return {
-        "saved_firewalls": reader.fact("firewall", read_firewalls),
+        "saved_firewalls": files,
+        "firewall_boot_problems": _boot_problems(reader, files.value or ()),
         "unsaved_firewall_rules": _unsaved_rules(reader),
     }
 
@@ -252,6 +295,8 @@ FIREWALL = HostFactTopic(
                 LOAD=shlex.quote(_SH("load") + _SH("list_nft")),
                 BOOT=shlex.quote(_SH("load") + _SH("load_iptables") + _LIST),
                 LIST=_LIST,
+                PLAN=firewall_boot.SCRIPTS("plan"),
+                REPLAY=shlex.quote(firewall_boot.SCRIPTS("replay") + _LIST),
             ),
             source="nft list ruleset, iptables -S, and the rule files loaded at boot",
         ),

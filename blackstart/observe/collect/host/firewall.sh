@@ -35,7 +35,7 @@ for line in $(printf '%s\n\n' "$shown" | tr '\n' '\t' | grep -oE '([^	]+	)+'); d
     case $id/$line in nftables/*'nft -f /'*) nft_file=${line#*nft -f }; nft_file=${nft_file%% *} ;; esac
 done
 set +f; unset IFS
-found=no file4='' file6=''
+found=no listed='' file4='' file6=''
 # Starts the output for one file; false without the privileges to read the live rules.
 begin_file() {
     found=yes
@@ -98,6 +98,12 @@ listing() {
         -e 's/"comment": "(\\.|[^"\\])*"/"comment": ""/g' \
         -e 's/ (-m comment --)?comment ("(\\.|[^"\\])*"|\S+)//g' -e "s/^/$1 /" -
 }
+plan_boot() {
+    @PLAN@
+}
+plan=$(plan_boot) || exit
+# Units that change no rules directly have no arguments in the plan.
+case $plan in *required*|*optional*) found=yes; echo planned ;; *) plan='' ;; esac
 # Listing the rules would load these modules.
 [ $found = yes ] || [ -d /sys/module/nf_tables ] || [ -d /sys/module/x_tables ] || exit 0
 [ -O / ] || { echo unprivileged; exit 0; }
@@ -108,9 +114,11 @@ case $enabled/$nft_file in *' nftables '*/) ;; *)
         booted=$(unshare --net sh -c @BOOT@ sh "$nft_file" "$file4" "$file6"); then
         printf 'loads %s %s\n' nft "$nft_file" iptables "$file4" ip6tables "$file6"
         printf '%s\n' "$booted" | listing booted
-        (@LIST@) | listing current
+        listed=yes
     fi ;;
 esac
+[ -z "$listed$plan" ] || (@LIST@) | listing current
+[ -z "$plan" ] || printf '%s\n' "$plan" | unshare --net sh -c @REPLAY@ | listing replay
 case $enabled in *' ufw '*)
     grep -hsoE '^-[AI] [A-Z]\S+' /etc/ufw/*.rules | cut -c 4- | tagged ufw ;;
 esac

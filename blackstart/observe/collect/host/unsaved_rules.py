@@ -34,7 +34,7 @@ _MANAGED = re.compile(
     r"|.*POSTROUTING (.*! -[od] |.*!= |-s (\S+) -d \4 |.*--src-type LOCAL)"
     r"|\S+ filter FORWARD (hook forward )?policy"
 )
-_FRONT_ENDS = re.compile(
+FRONT_ENDS = re.compile(
     r"shorewall|firehol|^(ferm|csf|firewall|firewalld|middlewared)\.|arno-iptables"
     r"|openmediavault-firewall|yunohost|nordvpn|piavpn|expressvpn|wg-easy|netclient|netbird|knockd"
 )
@@ -107,7 +107,7 @@ def is_restored(rule: UnsavedFirewallRule, restorers: BootSettingSources) -> boo
     """Return whether a boot script or a daemon may add the rule again."""
     program, table, _ = rule.chain.split(" ", 2)
     if program in _VERSIONS:
-        has_owner = restorers.runs(_FRONT_ENDS) or (
+        has_owner = restorers.runs(FRONT_ENDS) or (
             _is_policy(rule.text) and restorers.runs(re.compile(r"^ufw\."))
         )
     else:
