@@ -36,8 +36,8 @@ def main() -> None:
 
     def run_and_record(*arguments: Any) -> dict[str, Any]:
         report = run_agent(*arguments)
-        if isinstance(report, str):
-            raise SystemExit(f"{host}: {report}")
+        if not isinstance(report, dict):
+            raise SystemExit(f"{host}: {report.reason}")
         reports.append(report["behaviour"])
         return report
 

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from enum import StrEnum
 from functools import wraps
-from operator import is_
+from operator import is_, not_
 from typing import Any, Generic, TypeVar, TypeVarTuple
 
 from pydantic import VERSION, BaseModel, ConfigDict, Field
@@ -40,15 +41,25 @@ def stored_keys(**keys: str) -> ConfigDict:
     )
 
 
+class StateReadErrorKind(StrEnum):
+    """Why a part of a host's state has no value. No read can provide an ``UNAVAILABLE`` part."""
+
+    FAILED = "failed"
+    UNAVAILABLE = "unavailable"
+    NOT_READ = "not-read"
+
+
 class Observed(Record, Generic[T]):
     """A fact: a value or the error from reading it, with its source (``ssh pve1: cat ...``).
 
     ``because`` names the unreachable endpoint, if that caused the error. It is not saved.
+    ``error_kind`` is set only for the parts of a host's state.
     """
 
     value: T | None = None
     source: str
     error: str | None = None
+    error_kind: StateReadErrorKind | None = Field(default=None, exclude_if=not_)
     because: FindingRootCause | None = Field(default=None, exclude=True)
 
     @property

@@ -40,7 +40,6 @@ __all__ = [
 
 SystemState = HostState
 """The name under which earlier versions exported ``HostState``."""
-_NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
 
 
 def compare(
@@ -51,7 +50,7 @@ def compare(
     compare_guests(comparison, compare)
     parts = [(it, getattr(before, it.name), getattr(after, it.name)) for it in SUBJECTS]
     parts += [
-        (custom_subject(name), old, after.custom.get(name, _NOT_READ))
+        (custom_subject(name), old, after.custom.get(name, NOT_READ.as_part("")))
         for name, old in before.custom.items()
     ]
     comparison.gaps += gaps_of(before)

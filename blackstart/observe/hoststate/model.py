@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 import re
-from enum import Enum, auto
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
-from pydantic import ConfigDict, Field
+from pydantic import ConfigDict, Field, model_validator
 
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
+from blackstart.model.values.observed import StateReadErrorKind as StateReadErrorKind  # noqa: PLC0414
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState
+from blackstart.observe.hoststate.migration import add_error_kinds
 
-NO_SYSTEMD = "does not run systemd"
-"""The marker in the error of ``units`` on such a system; saved states contain it."""
 YOUNG_S = 30
 """A unit or container that restarted less than this long ago may be about to crash again."""
 LOOP = 5
@@ -25,35 +26,42 @@ LOOP = 5
 LONGEST_BOOT_S = 900
 RANDOM_PORTS = 32768
 DIGEST_DIGITS = 12
-UNAVAILABLE = "not available: "
-NOT_READ = f"{UNAVAILABLE}not read"
-"""These two tags store the ``StateReadErrorKind`` of a part. They belong to the file format."""
 
 
-class StateReadErrorKind(Enum):
-    """Why a part has no value. A host cannot provide an ``UNAVAILABLE`` part in any read."""
+@dataclass(frozen=True, slots=True)
+class StateReadError:
+    """Why a part of a host's state, or the report of a program on the host, is missing."""
 
-    FAILED = auto()
-    UNAVAILABLE = auto()
-    NOT_READ = auto()
+    reason: str
+    kind: StateReadErrorKind = StateReadErrorKind.FAILED
+
+    @classmethod
+    def unavailable(cls, reason: str) -> StateReadError:
+        """Return the error for a part that the host cannot provide in any read."""
+        return cls(reason, StateReadErrorKind.UNAVAILABLE)
+
+    @classmethod
+    def from_report(cls, report: Mapping[str, Any]) -> StateReadError:
+        """Return the error that a program has reported as ``failed`` or as ``unavailable``."""
+        failure = report.get("failed")
+        return cls(failure) if failure else cls.unavailable(report["unavailable"])
+
+    def as_part(self, source: str) -> Observed[Any]:
+        """Return a part that has this error instead of a value."""
+        return Observed[Any](source=source, error=self.reason, error_kind=self.kind)
+
+
+NOT_READ = StateReadError("not read", StateReadErrorKind.NOT_READ)
 
 
 def error_kind(part: Observed[Any]) -> StateReadErrorKind | None:
     """Return the kind of a part's error, or ``None`` if it has none."""
-    if not part.error:
-        return None
-    if part.error == NOT_READ:
-        return StateReadErrorKind.NOT_READ
-    return (
-        StateReadErrorKind.UNAVAILABLE
-        if part.error.startswith(UNAVAILABLE)
-        else StateReadErrorKind.FAILED
-    )
+    return (part.error_kind or StateReadErrorKind.FAILED) if part.error else None
 
 
 def error_reason(part: Observed[Any]) -> str:
-    """Return a part's error for display, without the tag of its kind."""
-    return (part.error or "").removeprefix(UNAVAILABLE)
+    """Return a part's error, or an empty string if it has none."""
+    return part.error or ""
 
 
 class OsVersion(Record):
@@ -502,7 +510,7 @@ class ServiceDirectoryState(Record):
     skipped: str = ""
 
 
-_NOT_READ: Observed[Any] = Observed(source="", error=NOT_READ)
+_NOT_READ: Observed[Any] = NOT_READ.as_part("")
 
 
 class ResourceServedByDaemon(Record):
@@ -556,7 +564,8 @@ class HostState(Record):
     members, and only to the state of a host that belongs to one. ``taken_at`` is the Unix time at
     which the read began, and the ages of containers count back from ``containers_read_at``.
     ``killed`` has the seconds for which the shutdown waited for each unit, or 0 if they are
-    unknown; earlier formats have only the names.
+    unknown; earlier formats have only the names. ``runs_systemd`` is false only if the system is
+    known not to run it.
     """
 
     # Otherwise each record that contains a state would build this large schema again.
@@ -610,6 +619,9 @@ class HostState(Record):
     varying: tuple[str, ...] = ()
     restarting: tuple[str, ...] = ()
     failed_checks: tuple[FailedCheck, ...] = ()
+    runs_systemd: bool = True
+
+    _migrate = model_validator(mode="before")(add_error_kinds)
 
     def __reduce__(self) -> tuple[object, ...]:
         """Pickle the state as JSON, because pickle cannot name pydantic's generic classes."""
@@ -618,11 +630,6 @@ class HostState(Record):
     def with_restarting(self, keys: tuple[str, ...]) -> HostState:
         """Return this state with the services marked that kept restarting before it was read."""
         return self.model_copy(update={"restarting": keys})
-
-    @property
-    def runs_systemd(self) -> bool:
-        """Return false only if the system is known not to run systemd."""
-        return NO_SYSTEMD not in (self.units.error or "")
 
     @property
     def unread(self) -> dict[str, str]:

@@ -13,7 +13,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ScriptSection, builtin_section
 from blackstart.errors import TimedOut
 from blackstart.model.site.compare_options import Comparing
-from blackstart.model.values.observed import Observed, unknown_fact
+from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
@@ -23,12 +23,13 @@ from blackstart.observe.hoststate.clients.servers import side_addresses
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, KubernetesReadResult
 from blackstart.observe.hoststate.model import (
-    UNAVAILABLE,
     HostState,
     ServiceProbeExchange,
     ServiceProbeRequest,
+    StateReadError,
 )
 from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.remote import NO_PYTHON
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
     HostStateTopic,
@@ -40,7 +41,7 @@ from blackstart.observe.hoststate.subjects.clusters import known_kinds
 from blackstart.observe.hoststate.subjects.custom import custom_subject
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.previous_boot import EDITED, killed_section
-from blackstart.observe.hoststate.subjects.units import section_without_idle_units
+from blackstart.observe.hoststate.subjects.units import lacks_systemd, section_without_idle_units
 from blackstart.observe.hoststate.subjects.workloads import needs_probe
 from blackstart.pace import paced, timeout_factor
 from blackstart.secrets import resolve_path
@@ -57,7 +58,6 @@ RUNNING = EVERYTHING - {subject.name for subject in SOFTWARE}
 """The parts that a fault or a boot can change."""
 NEEDS_NETWORK = frozenset({"clients"})
 """The parts that are not read in an isolated copy."""
-NO_PYTHON = f"{UNAVAILABLE}Python 3.9 or newer is not installed"
 _CLOCK = builtin_section("clock", "date +%s")
 GUESTS_S = paced(600.0)
 """The timeout for reading the inside of all guests of one hypervisor."""
@@ -103,10 +103,10 @@ def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observe
     source = subject.sections[0].source if subject.sections else "python3"
     try:
         return Observed(source=source, value=subject.parse(output))
-    except UnreadableHostStateError as error:
-        return unknown_fact(source, error)
+    except UnreadableHostStateError as unreadable:
+        return unreadable.error.as_part(source)
     except (ValueError, LookupError, TypeError) as error:
-        return unknown_fact(source, f"could not parse the output: {str(error)[:80]}")
+        return StateReadError(f"could not parse the output: {str(error)[:80]}").as_part(source)
 
 
 def baseline_pause_s(first_read_s: float) -> float:
@@ -226,7 +226,7 @@ class HostStateReader:
             parts["answers"] = answers.model_copy(update={"value": found})
         if (servers := parts.get("databases")) is not None and servers.known:
             self._locked |= {key for key, it in servers.value.items() if it.refused}
-        if not isinstance(report, str):
+        if not isinstance(report, StateReadError):
             parts |= {"gaps": report["gaps"], "failures": report["failures"]}
         is_second_read = baseline is None and earlier is not None
         previous = earlier if is_second_read else self._latest or baseline
@@ -260,6 +260,7 @@ class HostStateReader:
         state = HostState(
             **_parse(subjects, output),
             custom={name: _parse_subject(it, output) for name, it in custom.items()},
+            runs_systemd=not lacks_systemd(output),
             taken_at=_leading_time(output, "clock"),
             containers_read_at=_leading_time(output, "containers"),
         )

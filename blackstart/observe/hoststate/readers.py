@@ -10,12 +10,14 @@ from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
-from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
+from blackstart.observe.hoststate.model import (
+    HostState,
+    StateReadError,
+)
 from blackstart.observe.hoststate.outside import ExternalHostConnector
 from blackstart.observe.hoststate.read import RUNNING, HostStateReader, load_custom_scripts
 
@@ -66,7 +68,7 @@ class GuestStateReader(HostAndGuestStateReader):
         """Read the state twice, and mark the unreadable parts as unavailable."""
         state = super().read_baseline(first)
         unavailable = {
-            part: unknown_fact(getattr(state, part).source, UNAVAILABLE + why)
+            part: StateReadError.unavailable(why).as_part(getattr(state, part).source)
             for part, why in state.unread.items()
         }
         custom = {name: it for name, it in state.custom.items() if it.known}

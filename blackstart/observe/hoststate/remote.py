@@ -18,15 +18,16 @@ from typing import Any
 
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.model import UNAVAILABLE
+from blackstart.observe.hoststate.model import StateReadError
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(240.0)
+NO_PYTHON = StateReadError.unavailable("Python 3.9 or newer is not installed")
 _PACKAGE = "blackstart.observe.hoststate.agent"
 _ROOT = Path(__file__).parents[__name__.count(".")]
 _IMPORT = re.compile(r"^from (blackstart\.[\w.]+) import", re.MULTILINE)
 _MARK = "@@report "
-_NO_PYTHON = "no python"
+_UNSUPPORTED = "no python"
 _BYTECODE = "@@bytecode "
 _OTHER_PYTHON = "another python"
 SLOW_COMPILE_S = 0.5
@@ -34,7 +35,7 @@ SLOW_COMPILE_S = 0.5
 _BOOTSTRAP = f"""\
 import gc; gc.disable()  # the program is short-lived, and a collection makes a fork copy its pages
 import base64, json, marshal, sys, time, types, zlib
-if sys.version_info < (3, 9): sys.exit(print("{_NO_PYTHON}"))
+if sys.version_info < (3, 9): sys.exit(print("{_UNSUPPORTED}"))
 program, version = zlib.decompress(base64.b64decode(sys.stdin.readline())), sys.version.encode()
 if program.startswith(b"["):
     began = time.process_time()
@@ -51,7 +52,7 @@ print("{_MARK}" + json.dumps(module.read(json.loads(sys.stdin.readline()))))
 """
 COMMAND = (
     "PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin; cd /; "
-    f"command -v python3 >/dev/null || exec echo {_NO_PYTHON}; exec python3 -BISc '{_BOOTSTRAP}'"
+    f"command -v python3 >/dev/null || exec echo {_UNSUPPORTED}; exec python3 -BISc '{_BOOTSTRAP}'"
     f" {SLOW_COMPILE_S}"
 )
 
@@ -89,29 +90,29 @@ class RemoteAgentRunner:
 
     def run(
         self, runner: CommandRunner, host: str, request: Mapping[str, Any]
-    ) -> dict[str, Any] | str:
+    ) -> dict[str, Any] | StateReadError:
         """Return the program's report, or why there is none."""
         bytecode, self._bytecode = self._bytecode, ""
         stdin = f"{bytecode or _sources(self.package)}\n{json.dumps(request)}\n"
         try:
             result = runner.run(host, COMMAND, stdin=stdin, timeout_s=TIMEOUT_S)
         except DriverError as error:
-            return str(error).removeprefix(f"{host}: ")
+            return StateReadError(str(error).removeprefix(f"{host}: "))
         if bytecode and _OTHER_PYTHON in result.stdout.splitlines():
             return self.run(runner, host, request)
         report = _parse_report(result)
-        if not isinstance(report, str):
+        if not isinstance(report, StateReadError):
             returned = re.search(rf"^{_BYTECODE}(\S+)$", result.stdout, re.MULTILINE)
             self._bytecode = returned[1] if returned else bytecode
         return report
 
 
-def _parse_report(result: CommandResult) -> dict[str, Any] | str:
-    if _NO_PYTHON in result.stdout.splitlines():
-        return f"{UNAVAILABLE}Python 3.9 or newer is not installed"
+def _parse_report(result: CommandResult) -> dict[str, Any] | StateReadError:
+    if _UNSUPPORTED in result.stdout.splitlines():
+        return NO_PYTHON
     try:
         report: dict[str, Any] = json.loads(result.stdout.rpartition(_MARK)[2])
     except ValueError:
         last = "".join(result.stderr.strip().splitlines()[-1:])[:200]
-        return f"the reader failed: {last or f'exit {result.exit_code}'}"
+        return StateReadError(f"the reader failed: {last or f'exit {result.exit_code}'}")
     return report

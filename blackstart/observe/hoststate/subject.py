@@ -12,7 +12,10 @@ from typing import Any
 
 from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
+from blackstart.observe.hoststate.model import (
+    NOT_READ,
+    StateReadError,
+)
 
 Lines = tuple[str, ...]
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")
@@ -21,13 +24,17 @@ _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")
 class UnreadableHostStateError(Exception):
     """A part of the state cannot be read, for the reason in the message."""
 
+    def __init__(self, error: StateReadError | str) -> None:
+        self.error = StateReadError(error) if isinstance(error, str) else error
+        super().__init__(self.error.reason)
+
 
 @dataclass(frozen=True, slots=True)
 class HostScriptOutput:
     """What a host printed: the script's sections, and the agent's ``report`` or its error."""
 
     sections: Mapping[str, ScriptSectionOutput]
-    report: Mapping[str, Any] | str = NOT_READ
+    report: Mapping[str, Any] | StateReadError = NOT_READ
 
     def lines(self, section: str) -> Lines:
         """Return a section's lines. Raises ``UnreadableHostStateError``.
@@ -42,14 +49,16 @@ class HostScriptOutput:
             word, _, reason = line.partition(" ")
             if word in ("unknown", "unavailable"):
                 raise UnreadableHostStateError(
-                    UNAVAILABLE + reason if word == "unavailable" else reason
+                    StateReadError.unavailable(reason) if word == "unavailable" else reason
                 )
         return answer.lines
 
     def agent(self, key: str) -> Mapping[str, Any]:
         """Return a part of the agent's report. Raises ``UnreadableHostStateError``."""
-        if isinstance(self.report, str):
+        if isinstance(self.report, StateReadError):
             raise UnreadableHostStateError(self.report)
+        if error := self.report.get("errors", {}).get(key):
+            raise UnreadableHostStateError(error)
         part: Mapping[str, Any] = self.report[key]
         return part
 

@@ -16,6 +16,7 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Usag
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.monitors import MonitorServer
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
+from blackstart.observe.hoststate.model import StateReadError
 from blackstart.observe.monitors.labels import clean
 from blackstart.observe.monitors.model import MonitoringServer
 from blackstart.observe.monitors.probe.main import lookup, schedule, send_requests
@@ -26,7 +27,7 @@ from blackstart.secrets import resolve
 TIMEOUT_S = paced(20.0)
 """The timeout of all requests of one round trip."""
 RESOLVE_S = paced(28.0)
-Relay = Callable[[Mapping[str, Any]], dict[str, Any] | str]
+Relay = Callable[[Mapping[str, Any]], dict[str, Any] | StateReadError]
 """Runs ``probe/`` on a machine, and returns its report or an error."""
 
 
@@ -85,13 +86,15 @@ class MonitorClient:
 
     def _run(self, request: Mapping[str, Any]) -> dict[str, Any]:
         request = {"kind": self.server.kind, "index": self.server.index, **request}
-        call: Callable[[], dict[str, Any] | str] = partial(self.relay or send_requests, request)
+        call: Callable[[], dict[str, Any] | StateReadError] = partial(
+            self.relay or send_requests, request
+        )
         try:
             limit_s = 2 * TIMEOUT_S if self.relay else TIMEOUT_S
             report = call_with_timeout(call, timeout_s=limit_s, what=str(self.server))
         except TimedOut:
             return {"failed": TIMED_OUT}
-        return {"failed": report} if isinstance(report, str) else report
+        return {"failed": report.reason} if isinstance(report, StateReadError) else report
 
     def _request(self, method: str, paths: Mapping[str, str], body: str | None) -> dict[str, str]:
         if not self.options.requests:

@@ -17,7 +17,7 @@ from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.machines import site_map
-from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.model import HostState, StateReadError
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.observe.monitors import alertmanager, prometheus, uptime_kuma
 from blackstart.observe.monitors.client import (
@@ -148,7 +148,7 @@ class MonitorReader:
 
     def _relay(self, machine: str) -> Relay:
         if machine in self.skipped:
-            return lambda _: f"{machine} does not answer"
+            return lambda _: StateReadError(f"{machine} does not answer")
         return partial(RemoteAgentRunner(PROBE).run, self._runner_of(machine), machine)
 
     def client(self, server: MonitoringServer) -> MonitorClient:

@@ -45,7 +45,8 @@ def snapshot(units=UNITS, listeners=LISTENERS, state="running", boot_id="host", 
             unknown_fact("test", error) if value is None else Observed(source="test", value=value)
         )
 
-    return HostState(**{name: observed(name, it) for name, it in (values | changes).items()})
+    parts = {name: observed(name, value) for name, value in (values | changes).items()}
+    return HostState(**parts, runs_systemd=units is not None)
 
 
 def baseline(state=None, **inventory):

@@ -136,7 +136,8 @@ def _describe(
 def _excluded_paths(services: RunningServices, owner: str) -> list[str]:
     """Return ``compare.exclude_paths``, and the places at which a container sees them."""
     excluded = [*services.request["exclude_paths"]]
-    for target, source in services.container_of(owner).get("volumes", {}).items():
+    container = services.container_of(owner)
+    for target, source in container["volumes"].items() if container else ():
         for path in services.request["exclude_paths"]:
             if is_below(source, path) or is_below(path, source):
                 excluded.append(target + path[len(source) :])
@@ -209,9 +210,9 @@ def _add_logs(services: RunningServices, report: Json, timeout_s: float) -> None
     containers: dict[str, str] = {}
     for owner, service in report.items():
         container = services.container_of(owner)
-        if container.get("engine") == "docker":
+        if container and container["engine"] == "docker":
             jobs[owner] = partial(read_docker_log, container["id"], service["start"])
-        elif is_pod(container):
+        elif container and is_pod(container):
             jobs[owner] = partial(read_pod_log, container["logs"], service["start"])
         else:
             starts[owner] = service["start"]

@@ -31,6 +31,7 @@ from blackstart.observe.hoststate.agent.client_targets import (
     is_site_name,
     read_neighbours,
 )
+from blackstart.observe.hoststate.agent.containers import ContainerRecord
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error, read_text
 from blackstart.observe.hoststate.agent.pods import is_pod
 from blackstart.observe.hoststate.agent.processes import ListeningSocket
@@ -50,7 +51,11 @@ class EquivalentNetworkClients:
     """
 
     def __init__(
-        self, resolver: ClientDnsResolver, container: Json, *, is_repeat: bool = False
+        self,
+        resolver: ClientDnsResolver,
+        container: ContainerRecord | None,
+        *,
+        is_repeat: bool = False,
     ) -> None:
         self.resolver, self.container, self.is_repeat = resolver, container, is_repeat
         self.members: list[str] = []
@@ -111,7 +116,7 @@ class ConnectivityTestPlanner:
     def _group_clients(self) -> list[EquivalentNetworkClients]:
         groups = {
             HOST: EquivalentNetworkClients(
-                HostDnsResolver(self.host, self.settings, read_hosts()), {}
+                HostDnsResolver(self.host, self.settings, read_hosts()), None
             )
         }
         groups[HOST].members.append(HOST)
@@ -143,7 +148,7 @@ class ConnectivityTestPlanner:
             groups[key].members.append(member)
         return [*groups.values()]
 
-    def _settings_of(self, container: Json) -> Json:
+    def _settings_of(self, container: ContainerRecord) -> Json:
         """Read a container's settings, and add the upstreams of its engine's resolver."""
         settings = read_settings(f"/proc/{container['pid']}/root")
         is_docker = container["engine"] == "docker"
@@ -198,9 +203,10 @@ class ConnectivityTestPlanner:
             search = group.resolver.settings["search"]
             own = [name for name in dict.fromkeys(used) if is_site_name(name, search)]
             group.names = [*own, *([] if group.is_repeat else names[:1])][:MAX_NAMES]
-            connected = read_connections(group.container["pid"])[0]
+            container = self.containers[group.members[0]]
+            connected = read_connections(container["pid"])[0]
             group.peers = self._site_peers([*filter(is_address, used), *connected])
-            self._add_siblings(group)
+            self._add_siblings(group, container)
         for group in groups:
             # A name without its search domain needs no further query.
             split = [name.partition(".") for name in group.names]
@@ -208,16 +214,12 @@ class ConnectivityTestPlanner:
             group.names += [label for label, _, domain in split if domain in search]
             group.names += [*group.resolver.hosts][:MAX_FILE_NAMES]
 
-    def _add_siblings(self, group: EquivalentNetworkClients) -> None:
+    def _add_siblings(self, group: EquivalentNetworkClients, container: ContainerRecord) -> None:
         """Add another container on each of a group's named networks."""
-        for network in sorted(
-            {*group.container["networks"]} - {"bridge", "podman", "host", "none"}
-        ):
+        for network in sorted({*container["networks"]} - {"bridge", "podman", "host", "none"}):
             for member, other in self.containers.items():
-                is_neighbour = (
-                    network in other["networks"] and other["user"] == group.container["user"]
-                )
-                if is_neighbour and other is not group.container:
+                is_neighbour = network in other["networks"] and other["user"] == container["user"]
+                if is_neighbour and other is not container:
                     group.peers.append(member)
                     group.names += [*filter(NAME.fullmatch, other["aliases"])][:1]
                     break

@@ -100,9 +100,11 @@ class ConnectivityTestRunner(ConnectivityTestPlanner):
             self.clients |= {member: {"error": describe_error(error)} for member in group.members}
             return
         for member in group.members:
-            own = self.containers.get(member, {})
-            details = {"networks": own.get("networks", ()), "has_own_servers": bool(own.get("dns"))}
-            self.clients[member] = report | details
+            container = self.containers.get(member)
+            self.clients[member] = report | {
+                "networks": container["networks"] if container else (),
+                "has_own_servers": bool(container and container["dns"]),
+            }
 
     def _find_paths(self, group: EquivalentNetworkClients) -> None:
         """Look up the route to each peer. A container's gateway is the first beyond its host."""
@@ -114,7 +116,8 @@ class ConnectivityTestRunner(ConnectivityTestPlanner):
         known = {**_ANY_REMOTE, GATEWAY: gateway}
         for peer in dict.fromkeys((*known, *servers, *group.peers)):
             if peer.startswith("container "):
-                paths = [*map(namespace.route, self.containers.get(peer, {}).get("addresses", ()))]
+                container = self.containers.get(peer)
+                paths = [*map(namespace.route, container["addresses"])] if container else []
                 paths.sort(key=lambda path: "gateway" in path or "interface" not in path)
                 if paths:
                     group.paths[peer] = paths[0]

@@ -13,16 +13,53 @@ import subprocess
 from collections.abc import Container, Mapping, Sequence
 from contextlib import closing
 from functools import partial
-from typing import Any
+from typing import Any, TypedDict
 
 from blackstart.observe.hoststate.agent.actions import upstream_of
 from blackstart.observe.hoststate.agent.compose import restart_policy_edit
-from blackstart.observe.hoststate.agent.jobs import Job, Json
+from blackstart.observe.hoststate.agent.jobs import Job
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 DOCKER_SOCKET = "/var/run/docker.sock"
 RANDOM_NAME = re.compile(r"[a-z]+_[a-z]+\d?")
 _TRAEFIK_TARGET = re.compile(r"traefik\.http\.services\.(.+)\.loadbalancer\.server\.(port|url)")
+
+
+class ContainerRecord(TypedDict):
+    """A running container of Docker, Podman or Kubernetes.
+
+    It is a dictionary because jobs return JSON. ``RunningContainer`` describes the reported keys.
+
+    Attributes:
+        addresses: The gateway for each of its addresses.
+        volumes: The host's path for each mount point.
+        routes: The rule of each Traefik router in its labels, with the upstreams.
+        disposable: The mount points of a pod's ``emptyDir`` volumes.
+        logs: The directory in which the kubelet keeps its logs.
+    """
+
+    engine: str
+    id: str
+    name: str
+    image: str
+    pid: int
+    user: str
+    restart: str
+    compose_edit: str
+    health: str
+    one_off: bool
+    on_demand: bool
+    published: dict[str, list[tuple[str, int]]]
+    addresses: dict[str, str]
+    prefix_lengths: dict[str, int | None]
+    networks: list[str]
+    aliases: list[str]
+    dns: list[str]
+    peers: list[str]
+    volumes: dict[str, str]
+    routes: list[tuple[str, list[str]]]
+    disposable: Sequence[str]
+    logs: str
 
 
 def engine_jobs(processes: Sequence[HostProcess], keys: Mapping[str, str]) -> dict[str, Job]:
@@ -40,7 +77,7 @@ def engine_jobs(processes: Sequence[HostProcess], keys: Mapping[str, str]) -> di
     return jobs
 
 
-def _inspect_docker(keys: Mapping[str, str]) -> Json:
+def _inspect_docker(keys: Mapping[str, str]) -> dict[str, ContainerRecord]:
     with closing(http.client.HTTPConnection("docker")) as connection:
         connection.sock = socket.socket(socket.AF_UNIX)
         connection.sock.connect(DOCKER_SOCKET)
@@ -54,7 +91,7 @@ def _inspect_docker(keys: Mapping[str, str]) -> Json:
         return found
 
 
-def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> Json:
+def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> dict[str, ContainerRecord]:
     user = pwd.getpwuid(owner[0])
     environment = {"PATH": os.environ["PATH"], "HOME": user.pw_dir}
     if owner[0]:
@@ -65,7 +102,7 @@ def _inspect_podman(owner: tuple[int, int], ids: Sequence[str]) -> Json:
     command = ["podman", "container", "inspect", "--", *ids]
     output = subprocess.run(command, capture_output=True, check=False, env=environment, cwd="/")
     documents = json.loads(output.stdout)
-    found: Json = {}
+    found: dict[str, ContainerRecord] = {}
     for document in (it for it in documents if not it.get("IsInfra")):
         key, given = document["Name"], document["Config"].get("CreateCommand") or ["--name"]
         container = _describe(document, "podman")
@@ -113,7 +150,7 @@ def _traefik_routes(document: Mapping[str, Any]) -> list[tuple[str, list[str]]]:
     return routes
 
 
-def _describe(document: Mapping[str, Any], engine: str) -> Json:
+def _describe(document: Mapping[str, Any], engine: str) -> ContainerRecord:
     network = document.get("NetworkSettings") or {}
     labels = document["Config"].get("Labels") or {}
     addresses = {
@@ -137,7 +174,7 @@ def _describe(document: Mapping[str, Any], engine: str) -> Json:
         "image": document["Config"].get("Image") or "",
         "pid": document["State"]["Pid"],
         "published": {
-            port: [[it.get("HostIp") or "0.0.0.0", int(it["HostPort"])] for it in bindings]  # noqa: S104
+            port: [(it.get("HostIp") or "0.0.0.0", int(it["HostPort"])) for it in bindings]  # noqa: S104
             for port, bindings in (network.get("Ports") or {}).items()
             if bindings
         },
@@ -166,4 +203,6 @@ def _describe(document: Mapping[str, Any], engine: str) -> Json:
         "one_off": bool(document["HostConfig"].get("AutoRemove"))
         and not document["HostConfig"].get("PortBindings"),
         "on_demand": "sablier" in json.dumps(labels).lower(),
+        "disposable": (),
+        "logs": "",
     }

@@ -33,7 +33,8 @@ def read_databases(services: RunningServices) -> Json:
             key = f"{owner} {engine}"
             own = [it for it in services.endpoints if it.process is process and "tcp" in it.inner]
             container = services.container_of(owner)
-            inside = [*container.get("addresses", ())]
+            inside = [*container["addresses"]] if container else []
+            disposable = container["disposable"] if container else ()
             address = inside[0] if inside else own[0].address if own else ""
             excluded = {it.port for it in own} & {*services.request["exclude_ports"]}
             is_locked = key in services.request["hold"]
@@ -43,7 +44,7 @@ def read_databases(services: RunningServices) -> Json:
             may_connect = services.request["requests"] and not (is_locked or excluded)
             if any(is_below(process.link("cwd"), it) for it in services.request["exclude_paths"]):
                 servers[key]["skipped"] = "compare.exclude_paths"
-            elif any(is_below(process.link("cwd"), own) for own in container.get("disposable", ())):
+            elif any(is_below(process.link("cwd"), own) for own in disposable):
                 servers[key]["skipped"] = "its data is in an emptyDir"
             elif reason := services.disks.reason_to_spare(
                 mount_at(process.link("cwd"), mounts_of(process.pid))
@@ -66,6 +67,7 @@ def _wanted_paths(services: RunningServices) -> Iterator[Json]:
             continue
         found, first = services.configured.get(owner, {}), processes[0].pid
         volumes = container["volumes"] if container else {}
+        disposable = container["disposable"] if container else ()
         earlier = services.request["paths"].get(owner, {})
         mounted = volume_paths(volumes, mounts_of(first), earlier) if volumes else []
         paths = [{**it, "pid": first} for it in mounted]
@@ -75,7 +77,7 @@ def _wanted_paths(services: RunningServices) -> Iterator[Json]:
             covered = (*volumes, *(it["path"] for it in paths))
             inferred = role.startswith(("open files", "state in", "setting"))
             known = any(is_below(path, it) if inferred else path == it for it in covered)
-            inside = any(is_below(path, it) for it in (*volumes, *container.get("disposable", ())))
+            inside = any(is_below(path, it) for it in (*volumes, *disposable))
             if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
                 paths.append({"role": role, "path": path, "pid": pid})
         # A web server's first process is root, and leaves the requests to its children.

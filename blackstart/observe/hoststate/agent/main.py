@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 
 from blackstart.observe.hoststate.agent.accounts import read_admins
 from blackstart.observe.hoststate.agent.behaviour import read_behaviour
@@ -10,7 +11,7 @@ from blackstart.observe.hoststate.agent.clients import start_clients
 from blackstart.observe.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.observe.hoststate.agent.data import read_databases, read_directories
 from blackstart.observe.hoststate.agent.deferred import read_deferred_jobs
-from blackstart.observe.hoststate.agent.jobs import Json
+from blackstart.observe.hoststate.agent.jobs import Json, describe_error
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
 from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -19,39 +20,62 @@ from blackstart.observe.hoststate.agent.sockets import read_sockets
 
 
 def read(request: Json) -> Json:
-    """Return the parts of the host's state that the shell script does not read."""
+    """Return the parts of the host's state that the shell script does not read.
+
+    A topic whose reader raises is left out, and its error is listed in ``errors``.
+    """
     services = RunningServices(request)
-    shares = read_kernel_exports()
-    for found in services.configured.values():
-        shares |= found.get("shares", {})
+    errors: dict[str, str] = {}
+    report: Json = {}
+
+    def add(topic: str, reader: Callable[[RunningServices], object]) -> None:
+        try:
+            report[topic] = reader(services)
+        except Exception as error:
+            errors[topic] = f"the reader failed: {type(error).__name__}: {describe_error(error)}"
+
+    add("containers", _read_containers)
+    add("shares", _read_shares)
     began = time.monotonic()
     wait_for_clients = start_clients(services)
-    answers, databases = read_answers(services), read_databases(services)
-    daemons = read_daemons(services)
+    add("answers", read_answers)
+    add("databases", read_databases)
+    add("daemons", read_daemons)
     requests = began, time.monotonic()
+    add("directories", read_directories)
+    add("network_mounts", read_network_mounts)
+    add("programs", read_programs)
+    add("jobs", read_deferred_jobs)
+    add("sockets", read_sockets)
+    add("admins", lambda _: read_admins())
+    add("behaviour", lambda _: read_behaviour(services, requests))
+    add("clients", lambda _: wait_for_clients())
+    return report | {"errors": errors, "gaps": services.gaps, "failures": services.failures}
+
+
+def _read_containers(services: RunningServices) -> Json:
     return {
-        "containers": {
-            key: {
-                name: it[name]
-                for name in ("engine", "name", "image", "published", "one_off", "on_demand")
-            }
-            | {"health": it["health"], "user": it["user"], "id": it["id"][:12]}
-            | {"restart": it["restart"], "compose_edit": it["compose_edit"]}
-            | {"addresses": [*it["addresses"]], "peers": it["peers"]}
-            for key, it in services.containers.items()
-        },
-        "answers": answers,
-        "shares": {name: it["access"] for name, it in shares.items()},
-        "databases": databases,
-        "directories": read_directories(services),
-        "network_mounts": read_network_mounts(services),
-        "daemons": daemons,
-        "programs": read_programs(services),
-        "jobs": read_deferred_jobs(services),
-        "sockets": read_sockets(services),
-        "admins": read_admins(),
-        "behaviour": read_behaviour(services, requests),
-        "clients": wait_for_clients(),
-        "gaps": services.gaps,
-        "failures": services.failures,
+        key: {
+            "engine": container["engine"],
+            "name": container["name"],
+            "image": container["image"],
+            "published": container["published"],
+            "peers": container["peers"],
+            "one_off": container["one_off"],
+            "on_demand": container["on_demand"],
+            "health": container["health"],
+            "user": container["user"],
+            "restart": container["restart"],
+            "compose_edit": container["compose_edit"],
+            "addresses": [*container["addresses"]],
+            "id": container["id"][:12],
+        }
+        for key, container in services.containers.items()
     }
+
+
+def _read_shares(services: RunningServices) -> Json:
+    shares = read_kernel_exports()
+    for configuration in services.configured.values():
+        shares |= configuration.get("shares", {})
+    return {name: share["access"] for name, share in shares.items()}

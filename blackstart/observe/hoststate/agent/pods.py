@@ -8,22 +8,33 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
+from typing import TypedDict
 
+from blackstart.observe.hoststate.agent.containers import ContainerRecord
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_PER_ENTRY_POINT = 3
 _COMPONENTS = re.compile(r"k3s.*|k0s|rke2|kube(let|lite|-\w.*)|cri-dockerd|k8s-dqlite|kine")
-_LIKE_DOCKER: Json = {
-    **{"health": "", "user": "", "one_off": False, "on_demand": False},
-    **{"published": {}, "peers": [], "routes": [], "restart": "", "compose_edit": ""},
-}
 
 
-def is_pod(container: Json) -> bool:
+class PodContainer(TypedDict):
+    """The keys of a ``ContainerRecord`` that the API server provides."""
+
+    engine: str
+    id: str
+    name: str
+    image: str
+    addresses: dict[str, str]
+    volumes: dict[str, str]
+    disposable: Sequence[str]
+    logs: str
+
+
+def is_pod(container: ContainerRecord) -> bool:
     """Return whether a container belongs to a pod."""
-    return container.get("engine") == "kubernetes"
+    return container["engine"] == "kubernetes"
 
 
 def is_of_kubernetes(process: HostProcess) -> bool:
@@ -31,15 +42,34 @@ def is_of_kubernetes(process: HostProcess) -> bool:
     return process.in_pod or _COMPONENTS.fullmatch(process.name) is not None
 
 
-def pod_containers(described: Mapping[str, Json], processes: Sequence[HostProcess]) -> Json:
+def pod_containers(
+    described: Mapping[str, PodContainer], processes: Sequence[HostProcess]
+) -> dict[str, ContainerRecord]:
     """Return those of the pods' containers that run, in the form of Docker's."""
     first = {process.container: process.pid for process in reversed(processes) if process.in_pod}
-    containers = {}
+    containers: dict[str, ContainerRecord] = {}
     for key, container in described.items():
         if pid := first.get(container["id"]):
             volumes = container["volumes"].items()
             sources = {path: source or _source_of(path, pid) for path, source in volumes}
-            containers[key] = _LIKE_DOCKER | container | {"pid": pid, "volumes": sources}
+            containers[key] = {
+                **container,
+                "pid": pid,
+                "volumes": sources,
+                "user": "",
+                "restart": "",
+                "compose_edit": "",
+                "health": "",
+                "one_off": False,
+                "on_demand": False,
+                "published": {},
+                "prefix_lengths": {},
+                "networks": [],
+                "aliases": [],
+                "dns": [],
+                "peers": [],
+                "routes": [],
+            }
     return containers
 
 

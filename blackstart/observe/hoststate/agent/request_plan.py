@@ -133,7 +133,8 @@ def _excluded_targets(services: RunningServices) -> set[str]:
     return {f":{port}" for port in ports} | {
         f"{name}:{inner.partition('/')[0]}"
         for owner, names in _container_names(services).items()
-        for inner, bindings in services.container_of(owner)["published"].items()
+        if (container := services.container_of(owner))
+        for inner, bindings in container["published"].items()
         if any(port in ports for _, port in bindings)
         for name in names
     }
@@ -186,7 +187,8 @@ def _reason_to_skip(  # noqa: PLR0911
     if ACTION in upstreams:
         return "a request might trigger an action"
     is_activated = f":{endpoint.port}" in activated and endpoint.is_published
-    if is_activated or services.container_of(endpoint.owner).get("on_demand"):
+    container = services.container_of(endpoint.owner)
+    if is_activated or (container and container["on_demand"]):
         return ON_DEMAND
     if risks_ban(services, endpoint, question["protocol"]):
         return "fail2ban could count the request"

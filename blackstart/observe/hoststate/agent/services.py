@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import ip_address, ip_network
 
-from blackstart.observe.hoststate.agent.containers import engine_jobs
+from blackstart.observe.hoststate.agent.containers import ContainerRecord, engine_jobs
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, read_disks
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, run_jobs
 from blackstart.observe.hoststate.agent.listeners import (
@@ -33,6 +33,7 @@ from blackstart.observe.hoststate.agent.shares import (
 
 LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104
 EPHEMERAL_PORTS = range(32768, 61000)
+_INNER_LOOPBACK = ("127.0.0.1", "::1", "127.0.0.11")
 _WEB_SERVERS = ("nginx", "apache2", "caddy")
 _FORWARDERS = re.compile(r"docker-proxy|conmon|rootlessport.*|pasta.*|slirp4netns|exe")
 _CONTAINER_INITS = re.compile(r"pause|catatonit|conmon|tini|(docker|dumb)-init|s6-.*|runc.*")
@@ -82,7 +83,7 @@ class RunningServices:
         self.disks = self._read_disks()
         self.gaps: dict[str, str] = {}
         self.failures: dict[str, str] = {}
-        self.containers: dict[str, Json] = {}
+        self.containers: dict[str, ContainerRecord] = {}
         for engine, found in engines.items():
             if isinstance(found.get("failed"), str):
                 self.failures[f"the inside of the containers of {engine}"] = found["failed"]
@@ -106,9 +107,9 @@ class RunningServices:
                 "reading them requires root"
             )
 
-    def container_of(self, owner: str) -> Json:
+    def container_of(self, owner: str) -> ContainerRecord | None:
         """Return the details of an owner that is a container; none for a unit."""
-        return self.containers.get(owner[10:], {}) if owner.startswith("container ") else {}
+        return self.containers.get(owner[10:]) if owner.startswith("container ") else None
 
     def _read_disks(self) -> FilesystemDeviceIndex:
         disks = run_jobs({"disks": read_disks}, 2 * self.timeout_s)["disks"]
@@ -168,14 +169,14 @@ class RunningServices:
                     on_host.append(
                         ServiceEndpoint(inner, owner, process, inner, socket.port, [socket.address])
                     )
-                elif space != here and socket.address not in ("127.0.0.1", "::1", "127.0.0.11"):
+                elif container and space != here and socket.address not in _INNER_LOOPBACK:
                     endpoint = ServiceEndpoint(
                         f"{owner} {inner}", owner, process, inner, socket.port
                     )
                     found[endpoint.key] = self._publish(endpoint, container)
         return [*_merge_by_key(on_host, self.request["questions"] or {}), *found.values()]
 
-    def _publish(self, endpoint: ServiceEndpoint, container: Json) -> ServiceEndpoint:
+    def _publish(self, endpoint: ServiceEndpoint, container: ContainerRecord) -> ServiceEndpoint:
         """Set the address at which the host reaches a listener in a container."""
         bindings = container["published"].get(endpoint.inner, ())
         if bindings:
@@ -200,7 +201,8 @@ class RunningServices:
         processes = list({it.process.pid: it.process for it in own}.values())
         for process in processes:  # /proc may be another one after entering the root
             _ = process.arguments, process.environment, process.program
-        image = self.container_of(owner).get("image", "")
+        container = self.container_of(owner)
+        image = container["image"] if container else ""
         awake = (it for it in self.containers.values() if not it["on_demand"])
         routes = [rule for it in awake for rule in it["routes"]]
         mounts = mounts_of(processes[0].pid)

@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     LogTimeCoverage,
     ServiceBehaviour,
 )
-from blackstart.observe.hoststate.model import UNAVAILABLE
+from blackstart.observe.hoststate.model import StateReadError
 from blackstart.observe.hoststate.subject import HostScriptOutput, UnreadableHostStateError
 from blackstart.runtime.echoes import without_excerpts
 
@@ -24,7 +24,7 @@ def parse_behaviour(output: HostScriptOutput) -> HostServiceBehaviour:
     """Return what the host's services do. Raises ``UnreadableHostStateError``."""
     report = output.agent("behaviour")
     if "services" not in report:
-        raise UnreadableHostStateError(report.get("failed") or UNAVAILABLE + report["unavailable"])
+        raise UnreadableHostStateError(StateReadError.from_report(report))
     return HostServiceBehaviour(
         services={owner: _parse_service(fields) for owner, fields in report["services"].items()},
         now=report["now"],

@@ -10,7 +10,10 @@ from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.guests.stopped import compare_stopped
-from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
+from blackstart.observe.hoststate.model import (
+    HostState,
+    StateReadErrorKind,
+)
 
 
 def guests_of(state: HostState) -> dict[str, GuestState]:
@@ -102,10 +105,12 @@ def _compare_guest(pair: GuestBeforeAfter, compare: Compare) -> None:
         comparison.moves.append(f"guest {pair.name} moved to {new.node}")
     if not new.is_seen_running:
         compare_stopped(pair, hypervisor)
-    elif comparison.rules.isolated or observed.error == NOT_READ:  # see ``copies.twin.guests``
-        return
+    elif comparison.rules.isolated or observed.error_kind is StateReadErrorKind.NOT_READ:
+        return  # see ``copies.twin.guests``
     elif error:
-        _report_unread(pair, error)
+        _report_unread(
+            pair, error, is_lasting=observed.error_kind is StateReadErrorKind.UNAVAILABLE
+        )
     elif not new.manager:
         pair.add_unjudged_boot("its manager is not supported")
     else:
@@ -115,9 +120,8 @@ def _compare_guest(pair: GuestBeforeAfter, compare: Compare) -> None:
             compare_inside(pair, compare)
 
 
-def _report_unread(pair: GuestBeforeAfter, error: str) -> None:
+def _report_unread(pair: GuestBeforeAfter, reason: str, *, is_lasting: bool) -> None:
     """Record a running guest whose hypervisor could not be queried."""
-    is_lasting, reason = error.startswith(UNAVAILABLE), error.removeprefix(UNAVAILABLE)
     if is_lasting and not (pair.new.is_vm and pair.has_restarted):
         pair.add_gap("the inside", f"on its host, {reason}")
     else:

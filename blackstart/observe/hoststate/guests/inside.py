@@ -12,7 +12,11 @@ from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.logs import explain
-from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE, HostState
+from blackstart.observe.hoststate.model import (
+    HostState,
+    StateReadErrorKind,
+    error_reason,
+)
 
 Compare = Callable[[HostState, HostState, StateComparisonOptions], HostStateChanges]
 START_S = 60
@@ -58,8 +62,8 @@ def _earlier_error(pair: GuestBeforeAfter) -> str:
 
 def _agent_gap(state: HostState) -> str:
     """Return why a guest cannot run the agent, such as a missing Python."""
-    error = state.answers.error or ""
-    return error if error.startswith(UNAVAILABLE) and error != NOT_READ else ""
+    is_unavailable = state.answers.error_kind is StateReadErrorKind.UNAVAILABLE
+    return error_reason(state.answers) if is_unavailable else ""
 
 
 def _without_agent_gaps(state: HostState) -> HostState:
@@ -85,7 +89,7 @@ def _forward(pair: GuestBeforeAfter, before: HostState, changes: HostStateChange
     comparison.warnings += [_qualify(pair, problem) for problem in changes.warnings]
     gaps = [*changes.uncompared]
     if error := _agent_gap(before):
-        gaps.append(f"answers, data and jobs: {error.removeprefix(UNAVAILABLE)}")
+        gaps.append(f"answers, data and jobs: {error}")
     for problem in changes.unread:
         if problem.part in _EXPLANATORY:
             continue

@@ -12,7 +12,7 @@ from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
-from blackstart.model.values.observed import Observed, unknown_fact
+from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.guests.compare import guests_of
@@ -24,7 +24,10 @@ from blackstart.observe.hoststate.guests.screenshots import (
     with_screen,
 )
 from blackstart.observe.hoststate.logs import clean, read_logs
-from blackstart.observe.hoststate.model import UNAVAILABLE, HostState
+from blackstart.observe.hoststate.model import (
+    HostState,
+    StateReadError,
+)
 from blackstart.observe.hoststate.read import GUESTS_S, RUNNING, HostStateReader
 from blackstart.pace import paced, timeout_factor
 
@@ -91,8 +94,8 @@ class HypervisorReader:
             return state
         since = baseline.taken_at if baseline else 0
         report = self._list_guests(self.scope.node, earlier, since)
-        if isinstance(report, str):
-            return state.model_copy(update={"hypervisor": unknown_fact(_SOURCE, report)})
+        if isinstance(report, StateReadError):
+            return state.model_copy(update={"hypervisor": report.as_part(_SOURCE)})
         guests = report.guests | self._follow(earlier, report.guests, since)
         guests = {key: self.scope.annotate(guest) for key, guest in guests.items()}
         guests |= self._read_screens(earlier, guests)
@@ -115,7 +118,7 @@ class HypervisorReader:
         observed = Observed[HypervisorState](source=_SOURCE, value=hypervisor)
         return state.model_copy(update={"hypervisor": observed, "guest_states": states})
 
-    def _probe(self, node: str, **request: Any) -> dict[str, Any] | str:
+    def _probe(self, node: str, **request: Any) -> dict[str, Any] | StateReadError:
         agent = self._agents.setdefault(node, remote.RemoteAgentRunner(PROBE))
         return agent.run(
             self.runner, node, {"timeout_s": QUERY_S * timeout_factor(node), **request}
@@ -134,14 +137,14 @@ class HypervisorReader:
         followed: dict[str, GuestState] = {}
         for node, expected in moved.items():
             report = self._list_guests(node, expected, since)
-            if isinstance(report, str):
+            if isinstance(report, StateReadError):
                 self.runner.forget(node)
             followed |= {key: _on_new_node(guests[key], report) for key in expected}
         return followed
 
     def _list_guests(
         self, node: str, earlier: Mapping[str, GuestState], since: int
-    ) -> HypervisorState | str:
+    ) -> HypervisorState | StateReadError:
         """Return the guests that run or ran on a node, or why they cannot be listed."""
         expected = {
             key: {"manager": guest.manager, "addresses": guest.activity.addresses or ()}
@@ -161,10 +164,10 @@ class HypervisorReader:
             since=since,
             requests=inventory.compare.requests,
         )
-        if isinstance(report, str):
+        if isinstance(report, StateReadError):
             return report
         if not report:
-            return f"{UNAVAILABLE}reading guests requires root"
+            return StateReadError.unavailable("reading guests requires root")
         for event in filter(None, (guest.get("event") for guest in report["guests"].values())):
             event["text"] = clean(event["text"])
         return HypervisorState.model_validate(report)
@@ -183,7 +186,7 @@ class HypervisorReader:
                 k: guest for k, guest in suspects.items() if node == (guest.node or self.scope.node)
             }
             images = self._probe(node, screens={guest.id: guest.manager for guest in own.values()})
-            if isinstance(images, str):
+            if isinstance(images, StateReadError):
                 continue
             for key, guest in own.items():
                 screen = read_screen(node, guest, images.get(key, ""))
@@ -219,13 +222,16 @@ class HypervisorReader:
         return reader
 
 
-def _on_new_node(guest: GuestState, report: HypervisorState | str) -> GuestState:
+def _on_new_node(guest: GuestState, report: HypervisorState | StateReadError) -> GuestState:
     """Return a moved guest as the ``report`` of its new node has it, or with the error."""
-    found = None if isinstance(report, str) else report.guests.get(guest.key)
+    found = None if isinstance(report, StateReadError) else report.guests.get(guest.key)
     if found is None or found.node or found.status == "absent":
-        error = report if isinstance(report, str) else report.errors.get(guest.manager)
-        error = (error or "it has left that node again").removeprefix(UNAVAILABLE)
-        return guest.model_copy(update={"follow_error": error})
+        error = (
+            report.reason
+            if isinstance(report, StateReadError)
+            else report.errors.get(guest.manager)
+        )
+        return guest.model_copy(update={"follow_error": error or "it has left that node again"})
     event = found.event
     if event is None and guest.event and guest.event.kind == "stopped":  # it was moved while off
         event = guest.event.model_copy(update={"is_of_this_boot": True})

@@ -7,7 +7,8 @@ from ipaddress import ip_address, ip_interface
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.values.observed import Observed, unknown_fact
+from blackstart.model.values.observed import Observed
+from blackstart.observe.hoststate.agent.pods import PodContainer
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     POD_NETWORK,
     KubernetesNetwork,
@@ -17,11 +18,11 @@ from blackstart.observe.hoststate.kubernetes.entry_points import (
 )
 from blackstart.observe.hoststate.kubernetes.model import ENGINE, KubernetesState
 from blackstart.observe.hoststate.model import (
-    UNAVAILABLE,
     HostState,
     ServiceProbeExchange,
     ServiceProbeReply,
     ServiceProbeRequest,
+    StateReadError,
 )
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.pace import paced, timeout_factor
@@ -71,11 +72,11 @@ class KubernetesReader:
         if isinstance(report, dict) and "cluster" in report:
             return describe_node(report, state, earlier)
         if isinstance(report, dict):
-            report = report.get("failed") or UNAVAILABLE + report["unavailable"]
+            report = StateReadError.from_report(report)
         # Clients need no API server, so the published addresses still get their requests.
         entries = [_repeat(question) for question in earlier or () if question.is_published]
         return KubernetesReadResult(
-            {"workloads": unknown_fact(_SOURCE, report)}, {"entry_points": entries}
+            {"workloads": report.as_part(_SOURCE)}, {"entry_points": entries}
         )
 
 
@@ -168,19 +169,27 @@ def _lan_of(address: str, state: HostState) -> str:
     return next((str(network) for network in networks if ip_address(address) in network), "")
 
 
-def _containers(cluster: KubernetesState, network: KubernetesNetwork) -> Json:
+def _containers(cluster: KubernetesState, network: KubernetesNetwork) -> dict[str, PodContainer]:
     """Describe this node's containers for the agent. The oldest replica stands for the others."""
     aliases: dict[str, list[str]] = {}
     for service in network.services.values():
         for uid in service.pods if service.cluster_address else ():
             aliases.setdefault(uid, []).append(service.cluster_address)
-    containers: Json = {}
+    containers: dict[str, PodContainer] = {}
     pods = sorted((pod for _, pod in cluster.local_pods()), key=lambda pod: not pod.is_ready)
     for pod in pods:
         own = [] if pod.host_network else [*filter(None, [pod.address])]
         for key, container in pod.containers.items():
-            fields = container.model_dump(include={"id", "image", "logs", "volumes", "disposable"})
-            first = {**fields, "engine": ENGINE, "name": key, "addresses": {}}
+            first = PodContainer(
+                id=container.id,
+                engine=ENGINE,
+                name=key,
+                image=container.image,
+                addresses={},
+                volumes=container.volumes,
+                disposable=container.disposable,
+                logs=container.logs,
+            )
             addresses = containers.setdefault(key, first)["addresses"]
             addresses |= dict.fromkeys((*own, *aliases.get(pod.uid, ())), "")
     return containers

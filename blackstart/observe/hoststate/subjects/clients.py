@@ -22,7 +22,10 @@ from blackstart.observe.hoststate.clients.paths import (
 )
 from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import NOT_READ, UNAVAILABLE
+from blackstart.observe.hoststate.model import (
+    NOT_READ,
+    StateReadError,
+)
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
     HostStateTopic,
@@ -40,9 +43,9 @@ _FIX = (
 
 
 def _parse_clients(output: HostScriptOutput) -> HostConnectivityState:
-    if not (isinstance(output.report, str) or output.report.get(PART)):
-        raise UnreadableHostStateError(NOT_READ)
     report = output.agent(PART)
+    if not report:
+        raise UnreadableHostStateError(NOT_READ)
     if "failed" in report:
         raise UnreadableHostStateError(report["failed"])
     return HostConnectivityState(**report)
@@ -86,7 +89,7 @@ def _parse_name_servers(output: HostScriptOutput) -> tuple[str, ...]:
         servers = resolvers.parse_servers(read(resolvers.RESOLV_CONF))
         servers += resolvers.upstream_servers(read)
     except OSError as error:
-        raise UnreadableHostStateError(f"{UNAVAILABLE}{error}") from None
+        raise UnreadableHostStateError(StateReadError.unavailable(str(error))) from None
     return tuple(server for server in dict.fromkeys(servers) if server != resolvers.RESOLVED_STUB)
 
 

@@ -24,7 +24,6 @@ from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     LONGEST_BOOT_S,
     LOOP,
-    NO_SYSTEMD,
     SystemdState,
     SystemdUnit,
 )
@@ -33,6 +32,7 @@ from blackstart.observe.hoststate.storage.automounts import (
     is_retried_on_access,
 )
 from blackstart.observe.hoststate.subject import (
+    HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
@@ -496,8 +496,13 @@ def _count_lasting(units: SystemdState) -> int:
     )
 
 
+def lacks_systemd(output: HostScriptOutput) -> bool:
+    """Return whether the script has found that the host does not run systemd."""
+    return "units" in output.sections and "Systemd=no" in output.sections["units"].lines
+
+
 def _units_section(selection: str = "") -> ScriptSection:
-    script = _SH("units", NO_SYSTEMD=NO_SYSTEMD) + selection + _SH("show", PROPERTIES=_PROPERTIES)
+    script = _SH("units") + selection + _SH("show", PROPERTIES=_PROPERTIES)
     if not selection:
         script = _SH("packages") + script
     return shell_section("units", 60, script, source="systemctl show")

@@ -9,7 +9,7 @@ lists=$(grep -lsE 'systemd|invoke-rc' /var/lib/dpkg/info/*.p*rm | sed -n 's/[a-z
     printf 'Packages=%s\n' "$(LC_ALL=C grep -sHE '/systemd/system/[^/]+\.(service|socket|timer|path)$' $lists | tr '\n' ' ')"
 
 #: units
-[ -d /run/systemd/system ] || { echo 'unknown the system @NO_SYSTEMD@'; exit 0; }
+[ -d /run/systemd/system ] || { echo Systemd=no; echo 'unknown the system does not run systemd'; exit 0; }
 TZ=UTC; export TZ
 date +Now=%s || exit
 # The start of a new process is the kernel's uptime, even where a container fakes /proc/uptime.

@@ -13,11 +13,10 @@ from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.compare import compare, without_variation
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, rules_for
 from blackstart.observe.hoststate.model import (
-    NO_SYSTEMD,
-    UNAVAILABLE,
     HostState,
     ListeningPort,
     ListeningPorts,
+    StateReadError,
 )
 from blackstart.observe.hoststate.tolerances import find_tolerance
 from tests.support.common.matchers import Ending
@@ -26,7 +25,10 @@ from tests.support.states.assessment_cases import BROKEN, PORTS, TODAY, WELL, YE
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, engines, unit, units
 
-FAILS, LACKS = unknown_fact("test", "exit 1"), unknown_fact("test", f"{UNAVAILABLE}no Python")
+FAILS, LACKS = (
+    unknown_fact("test", "exit 1"),
+    StateReadError.unavailable("no Python").as_part("test"),
+)
 
 
 def problem(part, subject="", **fields):
@@ -115,7 +117,7 @@ def test_allowlist_entry_also_hides_warnings_and_unreadable_parts_of_the_host_st
     [
         ({"ports": FAILS, "edited": FAILS}, ["ports"]),
         ({"units": FAILS, "containers": FAILS}, ["units", "containers"]),
-        ({"units": unknown_fact("test", NO_SYSTEMD), "containers": FAILS}, []),
+        ({"units": FAILS, "runs_systemd": False, "containers": FAILS}, []),
     ],
 )
 def test_host_read_errors_are_reported_except_for_the_edited_file_list_or_without_systemd(
@@ -165,7 +167,7 @@ def test_ports_and_sysctls_that_differ_between_two_baseline_reads_are_marked_as_
     [
         (assessed(WELL, WELL), {}, "came back"),
         (assessed(WELL, WELL), {"exclude_ports": [9]}, "without 9 (excluded in `compare:`)"),
-        (assessed(HostState(answers=LACKS)), {}, "were not compared (not available: no Python)"),
+        (assessed(HostState(answers=LACKS)), {}, "were not compared (no Python)"),
         (assessed(state(answers={})), {}, "nothing was compared"),
         (assessed(WELL, BROKEN, entry("hosts/nas")), {}, "except 3 tolerated"),
     ],

@@ -64,5 +64,5 @@ def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
 
 def test_damaged_agent_bytecode_is_discarded(host):
     agent = remote.RemoteAgentRunner(_bytecode="AAAA")
-    assert "the reader failed" in agent.run(host, "box", {})
+    assert "the reader failed" in agent.run(host, "box", {}).reason
     assert agent.run(host, "box", {"read": 2}) == {"read": 2}

@@ -25,7 +25,7 @@ pid, volumes, earlier, timeout_s = json.load(sys.stdin)
 data.read_kernel_exports = dict
 print(json.dumps(data.read_directories(types.SimpleNamespace(
     owners={"container player": [processes.HostProcess(pid, 1, "cat", "", "id")]},
-    container_of=lambda _: {"volumes": volumes},
+    container_of=lambda _: {"volumes": volumes, "disposable": []},
     configured={},
     disks=disks.FilesystemDeviceIndex({}, []),
     request={"paths": {"container player": earlier}, "exclude_paths": []},

@@ -21,7 +21,12 @@ from blackstart.observe.hoststate.guests.model import (
     GuestEvent,
     RecognisedConsoleScreen,
 )
-from blackstart.observe.hoststate.model import NO_SYSTEMD, HostState, ListeningPort, ListeningPorts
+from blackstart.observe.hoststate.model import (
+    HostState,
+    ListeningPort,
+    ListeningPorts,
+    StateReadError,
+)
 from blackstart.observe.hoststate.read import NO_PYTHON
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.guest_cases import BROKEN, SERVING
@@ -92,9 +97,11 @@ def test_guests_with_the_same_name_are_reported_by_id():
     assert [problem.subject for problem in changes.lost] == ["101", "102"]
 
 
-@pytest.mark.parametrize(("error", "kind"), [("timed out", "unread"), (NO_PYTHON, "final unread")])
+@pytest.mark.parametrize(
+    ("error", "kind"), [(StateReadError("timed out"), "unread"), (NO_PYTHON, "final unread")]
+)
 def test_guest_boot_is_unproven_if_the_hypervisor_cannot_be_queried(error, kind):
-    after = rebooted(vm()).model_copy(update={"hypervisor": unknown_fact("test", error)})
+    after = rebooted(vm()).model_copy(update={"hypervisor": error.as_part("test")})
     assert outcome(node(vm()), after).startswith(kind)
     assert compared_ids(node(vm()), after) == []
     assert compared_ids(node(vm()), rebooted(vm())) == ["101"]
@@ -203,7 +210,11 @@ def test_legacy_allowlist_path_of_a_guest_covers_only_the_failures_that_it_names
 
 
 def test_regression_is_detected_in_a_container_without_systemd_or_python():
-    gaps = {"units": unknown_fact("", NO_SYSTEMD), "answers": unknown_fact("", NO_PYTHON)}
+    gaps = {
+        "units": unknown_fact("", "no systemd"),
+        "runs_systemd": False,
+        "answers": NO_PYTHON.as_part(""),
+    }
     serving, broken = (inside.model_copy(update=gaps) for inside in (SERVING, BROKEN))
     before = node(container(), inside=serving)
     assert outcome(before, rebooted(container(), inside=serving)) == "ok"

@@ -28,7 +28,7 @@ def read_units(root, files):
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(f"[Unit]\n{relocate(text)}\n")
     tool(root, "systemctl", "echo SystemState=running")
-    script = relocate(_SH("units", NO_SYSTEMD="")).replace("!/(etc", f"!{root}/(etc")
+    script = relocate(_SH("units")).replace("!/(etc", f"!{root}/(etc")
     environment = {"PATH": f"{root}:{os.environ['PATH']}"}
     output = subprocess.check_output(["sh", "-c", script], env=environment, text=True)
     other = ("Id=b.service", "LoadState=loaded", "ActiveState=active", "SubState=running")
