@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from shlex import quote
 
 import pytest
 
@@ -29,21 +28,22 @@ from blackstart.facts import (
     ManuallyStartedProcess,
     MountedFilesystem,
 )
-from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, TRUENAS_MIDDLEWARE_UNIT
+from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, TRUENAS_MIDDLEWARE_UNIT, enable_linger
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
-    EDITOR_COMMAND,
+    Fix,
+    edit_file_command,
     edit_lines_command,
     join_fixes,
-    quote_units,
     save_iptables_rules_fix,
-    with_shell_comment,
 )
 from blackstart.helpers.network import (
     describe_firewall_rule,
     describe_unsaved_wireguard_peer,
     persist_address_fix,
+    persist_sysctl_fix,
     save_firewall_rules_fixes,
+    save_firewalld_opening,
     save_wireguard_peer_fix,
 )
 from blackstart.helpers.storage import (
@@ -87,7 +87,7 @@ def test_docker_of_a_user_starts_at_boot(host: str, host_boot_facts: BootFactsBy
         not wrong,
         f"rootless Docker of user {', '.join(wrong)} will not start at boot, and stops at the "
         "last logout: lingering is off",
-        fix=f"loginctl enable-linger {' '.join(wrong)}",
+        fix=join_fixes(map(enable_linger, wrong)),
     )
 
 
@@ -138,7 +138,7 @@ def test_iscsi_disks_are_logged_in_at_boot(host: str, host_boot_facts: BootFacts
         ),
         fix="; ".join(
             dict.fromkeys(
-                f"iscsiadm -m node -T {session.target} -o update -n node.startup -v automatic"
+                f"set node.startup to automatic in the iSCSI node record of {session.target}"
                 for _, session in wrong.values()
             )
         ),
@@ -209,7 +209,8 @@ def test_datasets_are_mounted_at_boot(host: str, host_boot_facts: BootFactsByHos
         f"ZFS dataset {', '.join(item.source for item in wrong)} will not be mounted at boot: it "
         "has canmount=noauto",
         evidence=(facts.datasets_not_mounted_at_boot.source, facts.mounted.source),
-        fix="; ".join(f"zfs set canmount=on {quote(item.source)}" for item in wrong),
+        fix=f"give {', '.join(item.source for item in wrong)} the property canmount=on, unless "
+        "another dataset has the same mount point",
     )
 
 
@@ -265,9 +266,7 @@ def test_kubelet_starts_without_swap(host: str, host_boot_facts: BootFactsByHost
         not lines or off or on or value_of(facts.kubelet_allows_swap),
         "swap is off now but will be on after a reboot, and kubelet refuses to start with swap on",
         evidence=(*cite_lines(host, lines), facts.kubelet_allows_swap.source),
-        fix=with_shell_comment(
-            "systemctl mask swap.target", "or add noauto to the entry in /etc/fstab"
-        ),
+        fix=edit_lines_command(lines, "add noauto to the options of each swap entry"),
     )
 
 
@@ -290,9 +289,7 @@ def test_name_is_the_written_one(host: str, host_boot_facts: BootFactsByHost) ->
         plain == now.partition(".")[0].lower(),
         f"the hostname is {now} now, but will be {written} after a reboot",
         evidence=(facts.hostname_resolution.source, facts.configured_hostname.source),
-        fix=with_shell_comment(
-            f"hostnamectl set-hostname {quote(now)}", "if that is the correct name"
-        ),
+        fix=edit_file_command("/etc/hostname", f"put {now} there, if that is the correct name"),
     )
 
 
@@ -311,26 +308,24 @@ def test_routing_is_written(host: str, host_boot_facts: BootFactsByHost) -> None
     boot.expect(
         routing == "written",
         "IP forwarding is on now, but nothing turns it on again after a reboot",
-        fix="echo net.ipv4.ip_forward=1 >>/etc/sysctl.d/90-forward.conf",
+        fix=_sysctl_fix("net.ipv4.ip_forward=1", boot.facts),
     )
+
+
+def _sysctl_fix(setting: str, facts: HostBootFacts) -> str:
+    name, _, value = setting.partition("=")
+    chains = (rule.chain for rule in facts.unsaved_firewall_rules.value or ())
+    loses_filter = any("forward" in chain.lower() for chain in chains)
+    return persist_sysctl_fix(name, value, loses_filter=loses_filter)
 
 
 def _server_unit_fix(server: ManuallyStartedProcess) -> str:
-    """Return commands that draft a unit from a running process, open it, and enable it.
-
-    The host itself fills in the command line, which may contain a password.
-    """
-    unit = re.sub(r"[^\w.-]", "_", f"{server.name}-{server.address.rpartition(':')[2]}.service")
-    file, pid = f"/etc/systemd/system/{unit}", server.pid
-    draft = (
-        'printf "[Unit]\\nAfter=network.target\\n[Service]\\nUser=%s\\nWorkingDirectory=%s\\n'
-        'ExecStart=%s\\n[Install]\\nWantedBy=multi-user.target\\n" '
-        f'"$(stat -c %U /proc/{pid})" "$(readlink /proc/{pid}/cwd)" "$(ps -ww -o args= {pid})"'
-    )
-    return with_shell_comment(
-        f"ps {pid} && test ! -e {file} && {draft} >{file} && {EDITOR_COMMAND} {file} && "
-        f"systemctl enable {quote_units(unit)}",
-        "only if nothing else starts it at boot; review the drafted unit",
+    """Return advice for a unit. The host shows the command line, which may contain a password."""
+    return Fix.advice(
+        f"unless something else starts {server.name} at boot, give it an enabled unit in "
+        "/etc/systemd/system, with its user, command line and working directory",
+        f"ps -ww -o user,args {server.pid}",
+        needs_root=False,
     )
 
 
@@ -357,19 +352,33 @@ def test_nothing_serves_from_a_login(host: str, host_boot_facts: BootFactsByHost
 
 
 VIRTUAL_KINDS = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")
-PERSIST_FIXES = {
-    "sysctl": "echo {0} >>/etc/sysctl.d/90-{1}.conf",
-    "route": "ip route  # add the route {0} to the configuration of its interface",
-    "rule": "{2}",
-    "selinux": "ausearch -m AVC -ts boot  # check what SELinux would deny, or set "
-    "SELINUX=permissive in /etc/selinux/config",
-    "nat": "{2}",
-    "policy": "ip rule  # run `{0}` whenever its interface comes up (post-up, PostUp or a "
-    "dispatcher script)",
-    "card": "ip address  # add {0} to the network configuration, with its addresses and routes",
-    "mtu": "ip link  # add {0} to the network configuration",
-    "resolver": "cat /etc/resolv.conf  # add the name server to the network configuration",
+PERSIST_ADVICE = {
+    "route": ("ip route", "add the route {}, with its metric, to the configuration of its NIC"),
+    "selinux": (
+        "ausearch -m AVC -ts boot",
+        "check what SELinux would deny, or set SELINUX=permissive in /etc/selinux/config",
+    ),
+    "policy": ("ip rule", "add the policy rules and their routes to the network configuration"),
+    "card": ("ip address", "add {} to the network configuration, with its addresses and routes"),
+    "mtu": ("ip link", "add {} to the network configuration"),
+    "resolver": ("cat /etc/resolv.conf", "add the name server to the network configuration"),
 }
+"""For each kind of setting, the command that shows it and the instruction."""
+
+
+def _describe_setting(text: str) -> str:
+    return re.sub(r"^ip -([46]) (rule|route) add ", r"the IPv\1 \2 ", text)
+
+
+def _persist_setting_fix(kind: str, text: str, facts: HostBootFacts) -> str:
+    if kind == "address":
+        return persist_address_fix(text, facts)
+    if kind == "sysctl":
+        return _sysctl_fix(text, facts)
+    if kind in ("rule", "nat"):
+        return save_iptables_rules_fix(facts)
+    command, note = PERSIST_ADVICE[kind]
+    return Fix.advice(note.format(text), command, needs_root=kind == "selinux")
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -399,16 +408,14 @@ def test_settings_are_written(host: str, host_boot_facts: BootFactsByHost) -> No
         found = tuple(it for it in found if it.kind != "nat")
     rules = [it for it in facts.unsaved_firewall_rules.value or () if not it.exposes_a_port]
     peers = [it for it in facts.unsaved_wireguard_peers.value or () if it.doubt]
-    lost = [*(it.text for it in found), *map(describe_firewall_rule, rules)]
+    lost = [*(_describe_setting(item.text) for item in found), *map(describe_firewall_rule, rules)]
     lost += {f"the block of {', '.join(it.opens)}" for it in rules if it.opens}
     lost += [f"{describe_unsaved_wireguard_peer(it)}, unless {it.doubt} adds it" for it in peers]
     fixes = [
-        persist_address_fix(it.text, facts)
-        if it.kind == "address"
-        else PERSIST_FIXES["policy" if it.is_policy else it.option or it.kind].format(
-            it.text, re.split("[./]", it.text.partition("=")[0])[-1], save_iptables_rules_fix(facts)
+        _persist_setting_fix(
+            "policy" if item.is_policy else item.option or item.kind, item.text, facts
         )
-        for it in found
+        for item in found
     ]
     fixes += [*save_firewall_rules_fixes(rules, facts), *map(save_wireguard_peer_fix, peers)]
     sources = (
@@ -464,7 +471,7 @@ def test_firewall_lets_the_same_in(host: str, host_boot_facts: BootFactsByHost) 
         not opened,
         "firewalld allows these only until the next boot: "
         f"{', '.join(it.partition('--add-')[2] for it in opened)}",
-        fix="; ".join(f"firewall-cmd --permanent {it}" for it in opened),
+        fix=join_fixes(map(save_firewalld_opening, opened)),
     )
 
 
@@ -483,13 +490,16 @@ def test_units_of_users_start_at_boot(host: str, host_boot_facts: BootFactsByHos
         boot.skip("no systemd user service is running")
     description = (it for it in found if it.quadlet or it.name == "docker.service")
     wrong = [it for it in found if not it.starts or not (it.lingers or it in {*description})]
-    commands = [f"loginctl enable-linger {it.user}" for it in wrong if not it.lingers]
-    commands += [
-        f"add [Install] WantedBy=default.target to {it.name.removesuffix('.service')}.container"
-        if it.quadlet
-        else f"as user {it.user}: systemctl --user enable {quote_units(it.name)}"
-        for it in wrong
-        if not it.starts
+    fixes = [enable_linger(str(unit.user)) for unit in wrong if not unit.lingers]
+    fixes += [
+        Fix.advice(
+            "add [Install] WantedBy=default.target to "
+            f"{unit.name.removesuffix('.service')}.container"
+        )
+        if unit.quadlet
+        else Fix.advice(f"log in as user {unit.user}, and enable the user unit {unit.name}")
+        for unit in wrong
+        if not unit.starts
     ]
     boot.expect(
         not wrong,
@@ -499,6 +509,6 @@ def test_units_of_users_start_at_boot(host: str, host_boot_facts: BootFactsByHos
             else f"{it.name} of user {it.user} will not start at boot: the user has lingering off"
             for it in wrong
         ),
-        fix="; ".join(dict.fromkeys(commands)),
+        fix=join_fixes(fixes),
         items=(f"{it.user}/{it.name}" for it in wrong),
     )

@@ -68,5 +68,5 @@ def test_guest_has_its_bridges(
             facts.ifupdown_interfaces.source,
             facts.nics.source,
         ),
-        fix=f"add the bridge or VLAN to /etc/network/interfaces on {row.node}, then: ifreload -a",
+        fix=f"add the bridge or VLAN to /etc/network/interfaces on {row.node}, and apply it",
     )

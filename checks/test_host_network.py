@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from ipaddress import ip_address, ip_network
 from pathlib import PurePosixPath
-from shlex import join, quote
+from shlex import quote
 
 import pytest
 
@@ -33,15 +33,14 @@ from blackstart.helpers.boot import (
     commands_run_at_boot,
 )
 from blackstart.helpers.findings import (
-    append_lines_command,
     edit_file_command,
     join_fixes,
-    rebuild_initrd_command,
     with_shell_comment,
 )
 from blackstart.helpers.network import (
     address_map,
     canonical_address,
+    interface_autostart_fix,
     persist_address_fix,
     vlan_differences,
 )
@@ -84,36 +83,6 @@ PRIVATE_NETWORKS = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")
 
 def _is_proxmox(facts: HostBootFacts) -> bool:
     return "pve-cluster.service" in (facts.unit_file_states.value or {})
-
-
-def _apply_network_command(stanza: InterfaceConfig) -> str:
-    """Return the command that applies a change to this interface's configuration."""
-    name = quote(stanza.name)
-    if "netplan-" in stanza.file:
-        return "netplan apply (the file to edit is in /etc/netplan)"
-    if stanza.by == NETWORK_MANAGER_UNIT:
-        up = f"nmcli connection reload; nmcli connection up filename {quote(stanza.file)}"
-        return up + " (and the profiles of its ports)" * bool(stanza.ports)
-    if stanza.by == NETWORKD_UNIT:
-        return f"networkctl reload; networkctl reconfigure {join((stanza.name, *stanza.ports))}"
-    if stanza.ifupdown2:
-        return "ifreload -a"
-    return f"ifdown {name}; ifup {name} (attached guests lose their link until they restart)"
-
-
-def _interface_autostart_fix(stanza: InterfaceConfig) -> str:
-    """Return the fix that makes this interface come up at boot."""
-    if stanza.by == NETWORK_MANAGER_UNIT:
-        return (
-            f"nmcli connection modify filename {quote(stanza.file)} connection.autoconnect yes "
-            "connection.permissions ''"
-        )
-    if "netplan-" in stanza.file:
-        note = f"remove that setting of {stanza.name}"
-        return with_shell_comment("grep -rn activation-mode /etc/netplan", note)
-    if stanza.by == NETWORKD_UNIT:
-        return edit_file_command(stanza.file, "remove ActivationPolicy=")
-    return append_lines_command(stanza.file, f"auto {stanza.name}")
 
 
 def _configured_interfaces(facts: HostBootFacts) -> tuple[InterfaceConfig, ...]:
@@ -177,7 +146,7 @@ def test_no_network_change_is_staged(host: str, host_boot_facts: BootFactsByHost
         fix="apply the change while you are present, or revert it, under System > Network in the "
         "node's web interface"
         if _is_proxmox(boot.facts)
-        else "apply the change while you are present: netplan try"
+        else "apply the change in /etc/netplan from a console, or revert it"
         if any("netplan-" in it.file for it in boot.facts.networkd_and_nm_interfaces.value or ())
         else "compare the changed file with the live network, and apply it while you are present",
     )
@@ -197,7 +166,9 @@ def test_generated_network_is_read(host: str, host_boot_facts: BootFactsByHost) 
         generated == "read",
         "the cluster's SDN networks are not created at boot, so guests on them would not start",
         evidence=(facts.sdn_interfaces_sourced.source, facts.ifupdown_interfaces.source),
-        fix=append_lines_command("/etc/network/interfaces", "source /etc/network/interfaces.d/*"),
+        fix=edit_file_command(
+            "/etc/network/interfaces", "add the line 'source /etc/network/interfaces.d/*'"
+        ),
     )
 
 
@@ -334,10 +305,11 @@ def _interfaces_configured_only_in_run(
 def _persist_config_fix(stanza: InterfaceConfig) -> str:
     """Return instructions for making a network configuration file under /run persistent."""
     if "netplan-" in stanza.file:
-        return f"add {stanza.name} to a .yaml file in /etc/netplan, then: netplan try"
+        return f"add {stanza.name} to a .yaml file in /etc/netplan"
     place = PurePosixPath("/etc", *PurePosixPath(stanza.file).parts[2:-1])
     virtual = stanza.by == NETWORKD_UNIT and (stanza.ports or stanza.vlan_id is not None)
-    return f"cp -pn {quote(stanza.file)} {place}/" + " (and its .netdev file)" * bool(virtual)
+    files = f"{stanza.file} and its .netdev file" if virtual else stanza.file
+    return f"copy {files} to {place}/, with the same owner and mode"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -394,7 +366,7 @@ def test_interface_that_is_up_comes_up_again(host: str, host_boot_facts: BootFac
         not wrong,
         f"up now, but will stay down after a reboot: {', '.join(stanza.name for stanza in wrong)}",
         evidence=cite_lines(host, wrong),
-        fix=join_fixes(map(_interface_autostart_fix, wrong)),
+        fix=join_fixes(map(interface_autostart_fix, wrong)),
     )
     passing = _interfaces_configured_only_in_run(declared, facts)
     gone = [stanza for stanza in passing if stanza.fate == "gone"]
@@ -533,8 +505,10 @@ def _pin_nic_names_fix(names: list[str], facts: HostBootFacts) -> str:
         * (new[name] != name)
         for name in names
     )
-    tool = "; or, since Proxmox VE 9: pve-network-interface-pinning generate" * _is_proxmox(facts)
-    return f"{files}, then: {rebuild_initrd_command(facts)}{tool}"
+    advice = f"{files}, then rebuild the initrd"
+    if _is_proxmox(facts):
+        advice += "; since Proxmox VE 9, its tool pve-network-interface-pinning can do this"
+    return advice
 
 
 @pytest.mark.claim(
@@ -557,6 +531,9 @@ def test_vlans_are_as_written(host: str, host_boot_facts: BootFactsByHost) -> No
         for stanza in declared
         for text in vlan_differences(stanza, declared, cards, bridging)
     ]
+    files = dict.fromkeys(
+        "/etc/netplan" if "netplan-" in stanza.file else stanza.file for stanza, _ in wrong
+    )
     expect(
         not wrong,
         "; ".join(text for _, text in wrong),
@@ -565,8 +542,8 @@ def test_vlans_are_as_written(host: str, host_boot_facts: BootFactsByHost) -> No
             facts.nics.source,
             facts.bridge_port_vlans.source,
         ),
-        fix="put the intended VLANs in the network configuration, then, with console access at "
-        "hand: " + ", ".join(dict.fromkeys(_apply_network_command(stanza) for stanza, _ in wrong)),
+        fix=f"put the intended VLANs in {', '.join(files)}, and apply the change from a console, "
+        "because the host and its guests may lose their links",
     )
 
 

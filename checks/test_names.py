@@ -44,8 +44,8 @@ def test_name_server_gives_every_declared_name(
         not wrong,
         f"DNS server {name_server} resolves {'; '.join(wrong)}",
         evidence=tuple(sources),
-        fix="correct the record on the DNS server, or dns.names in the inventory; with BIND, run "
-        "rndc reload, or rndc retransfer ZONE on a secondary",
+        fix="correct the record on the DNS server, or dns.names in the inventory; a secondary "
+        "may need a new zone transfer",
         touches=(server.guest,) if server and server.guest else (),
     )
     if unreadable:

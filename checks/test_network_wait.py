@@ -28,17 +28,18 @@ from blackstart.helpers.boot import (
     units_ordered_before,
 )
 from blackstart.helpers.findings import (
-    add_drop_in_command,
-    append_lines_command,
     edit_file_command,
     edit_lines_command,
     join_fixes,
     with_shell_comment,
 )
 from blackstart.helpers.network import (
+    allow_nonlocal_bind,
     canonical_address,
+    enable_wait_online,
     interface_configuration,
     is_interface_up_before_unit,
+    retry_start,
     units_creating_interface,
     virtual_addresses_of,
 )
@@ -101,13 +102,14 @@ def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
             f"order the service that configures the network before {NETWORK_ONLINE_TARGET}, and "
             "make that target want it"
         )
-    enabled = {unit.name for unit in value_of(facts.units) if unit.enabled == "enabled"}
-    if waiter != IFUPDOWN_UNIT or waiter not in enabled:
-        return f"systemctl enable {waiter}"
+    states = {unit.name: unit.enabled for unit in value_of(facts.units)}
+    state = states.get(waiter) or (facts.unit_file_states.value or {}).get(waiter)
+    if waiter != IFUPDOWN_UNIT:
+        return enable_wait_online(waiter, is_masked=state == "masked")
+    if state != "enabled":
+        return f"check /etc/network/interfaces, then enable {waiter}"
     if any(stanza.auto for stanza in value_of(facts.ifupdown_interfaces)):
-        return add_drop_in_command(
-            IFUPDOWN_UNIT, "online", "[Unit]", f"Before={NETWORK_ONLINE_TARGET}"
-        )
+        return f"give {waiter} Before={NETWORK_ONLINE_TARGET} in a drop-in"
     return edit_file_command(
         "/etc/network/interfaces", "add an auto line for the NIC with the host's address"
     )
@@ -228,12 +230,7 @@ def test_ssh_waits_for_its_address(host: str, host_boot_facts: BootFactsByHost) 
         f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
         "is up, so ssh may be unreachable after a reboot",
         evidence=(*cite_lines(host, lines), facts.units.source),
-        fix=add_drop_in_command(
-            "ssh.service",
-            "retry",
-            *("[Unit]", "StartLimitIntervalSec=0"),
-            *("[Service]", "RestartPreventExitStatus=", "RestartSec=5s"),
-        ),
+        fix=retry_start(SSH, policy="always", is_daemon=True),  # includes every other policy
     )
 
 
@@ -380,15 +377,10 @@ def _expect_addresses_up_before_servers(
 def _late_address_fixes(late: list[AddressBoundService]) -> Iterator[str]:
     """Yield the fixes that let these servers start before their address or interface is up."""
     addresses = [line.address for line in late if is_ip_address(line.address)]
-    if versions := sorted({"ipv6" if ":" in address else "ipv4" for address in addresses}):
-        file = "/etc/sysctl.d/90-bind.conf"
-        settings = (f"net.{version}.ip_nonlocal_bind=1" for version in versions)
-        yield f"{append_lines_command(file, *settings)} && sysctl -p {file}"
+    yield from map(allow_nonlocal_bind, sorted({6 if ":" in text else 4 for text in addresses}))
     for unit in dict.fromkeys(line.unit for line in late if line.address not in addresses):
         if unit == "dnsmasq.service":
             find = "grep -rns ^bind-interfaces /etc/dnsmasq.conf /etc/dnsmasq.d"
             yield with_shell_comment(find, "replace it with bind-dynamic")
         else:
-            yield add_drop_in_command(
-                unit, "retry", "[Service]", "Restart=on-failure", "RestartSec=5s"
-            )
+            yield retry_start(unit)

@@ -1,35 +1,56 @@
-"""Save an address that was added by hand in the configuration of its interface."""
+"""Suggest how to keep an interface, or an address that was added by hand, across a boot."""
 
 from __future__ import annotations
 
-from shlex import quote
-
-from blackstart.checking.fixes import append_lines_command, edit_file_command, with_shell_comment
+from blackstart.checking.fixes import edit_file_command, with_shell_comment
 from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.hosts.network import InterfaceConfig
 from blackstart.model.hosts.units import IFUPDOWN_UNIT, NETWORK_MANAGER_UNIT, NETWORKD_UNIT
-from blackstart.model.results.fixes import add_address_stanza_command
+from blackstart.model.repairs.network import competes_with, enable_autoconnect, save_address
+
+
+def _is_keyfile(config: InterfaceConfig) -> bool:
+    """Return whether NetworkManager has a persistent profile that no other program generates."""
+    return config.file.startswith("/etc/NetworkManager/") and "cloud-init" not in config.file
 
 
 def persist_address_fix(text: str, facts: HostBootFacts) -> str:
-    """Return the fix that configures ``ADDRESS/PREFIX on NIC`` at boot, and changes nothing now."""
+    """Return how to configure ``ADDRESS/PREFIX on NIC`` at boot: a NetworkManager fix or advice."""
     address, _, name = text.partition(" on ")
-    is_ipv6 = ":" in address
-    active = {it.name for it in facts.units.value or () if it.active == "active"}
-    configured = (
+    active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
+    configs = (
         *(facts.ifupdown_interfaces.value or ()),
         *(facts.networkd_and_nm_interfaces.value or ()),
     )
-    stanza = next((it for it in configured if it.name == name and it.by in active), None)
-    note = f"add the address {address} to the configuration of {name or 'its NIC'}"
-    if stanza is not None and stanza.file.startswith("/etc/"):
-        if stanza.by == NETWORK_MANAGER_UNIT:
-            setting = f"+ipv{6 if is_ipv6 else 4}.addresses {quote(address)}"
-            return f"nmcli connection modify filename {quote(stanza.file)} {setting}"
-        if stanza.by == NETWORKD_UNIT:
-            return append_lines_command(stanza.file, "[Address]", f"Address={address}")
-        # Proxmox VE rewrites ifupdown2's file, and keeps only one stanza for each interface.
-        if stanza.by == IFUPDOWN_UNIT and not stanza.ifupdown2:
-            return add_address_stanza_command(stanza.file, stanza.name, address)
-        return edit_file_command(stanza, note)
-    is_netplan = stanza is not None and "netplan-" in stanza.file
-    return with_shell_comment("ls /etc/netplan" if is_netplan else "ip -br address", note)
+    config = next((entry for entry in configs if entry.name == name and entry.by in active), None)
+    note = f"add the address {address} to a configuration that applies only to {name or 'its NIC'}"
+    if config is None or not config.file.startswith("/etc/"):
+        is_netplan = config is not None and "netplan-" in config.file
+        return with_shell_comment("ls /etc/netplan" if is_netplan else "ip -br address", note)
+    rivals = (
+        other
+        for nic in facts.nics.value or ()
+        for other in nic.addresses
+        if nic.name != name or (other in nic.leased and "." in other)
+    )
+    if _is_keyfile(config) and facts.nics.known and not competes_with(address, rivals):
+        return save_address(config.file, name, address)
+    if config.by == IFUPDOWN_UNIT:
+        note += "; the stanza of an alias needs its own auto line"
+    return edit_file_command(config, note)
+
+
+def interface_autostart_fix(config: InterfaceConfig) -> str:
+    """Return how to bring an interface up at boot: a NetworkManager fix or advice."""
+    if _is_keyfile(config):
+        return enable_autoconnect(config.file, config.name)
+    if config.by == NETWORK_MANAGER_UNIT:
+        note = f"turn on connection.autoconnect, for all users, in the profile of {config.name}"
+        return with_shell_comment("nmcli connection show", note)
+    if "netplan-" in config.file:
+        note = f"remove that setting of {config.name}"
+        return with_shell_comment("grep -rn activation-mode /etc/netplan", note)
+    if config.by == NETWORKD_UNIT:
+        return edit_file_command(config.file, "remove ActivationPolicy=")
+    note = f"add the line 'auto {config.name}', if this stanza has the settings that are in use"
+    return edit_file_command(config, note)

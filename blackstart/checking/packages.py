@@ -1,11 +1,12 @@
-"""Distribution-specific commands to install packages, build an initrd and save firewall rules."""
+"""Distribution-specific package and initrd commands, and the place of saved firewall rules."""
 
 from __future__ import annotations
 
 import re
 
-from blackstart.checking.fixes import edit_file_command
+from blackstart.model.firewall.advice import save_chain_advice
 from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.fixes import Fix
 
 _INSTALL = {
     r"\.(el|fc|amzn)\d": "dnf install",
@@ -30,23 +31,26 @@ def rebuild_initrd_command(facts: HostBootFacts) -> str:
     return known.get(package_install_command(facts), "dracut -f --regenerate-all")
 
 
+def iptables_rules_place(facts: HostBootFacts) -> str:
+    """Describe where a host keeps the iptables rules that it loads at boot."""
+    # Saved rules would conflict with these firewalls, and Debian's iptables-persistent removes ufw.
+    units = facts.units.value or ()
+    active = {unit.name for unit in units if unit.active == "active"}
+    if "ufw.service" in active:
+        return "ufw's configuration, such as /etc/ufw/before.rules (or a unit, if ufw is off)"
+    if "firewalld.service" in active:
+        return "firewalld's permanent configuration"
+    if any(unit.name == "nftables.service" and unit.wanted_by for unit in units):
+        return "a unit that starts after nftables.service, which flushes all rules"
+    places = {
+        APT_INSTALL_COMMAND: "/etc/iptables, for the package iptables-persistent",
+        "dnf install": "/etc/sysconfig, for the package iptables-services",
+        "pacman -S": "/etc/iptables, for iptables.service",
+    }
+    return places.get(package_install_command(facts), "a unit that starts at boot")
+
+
 def save_iptables_rules_fix(facts: HostBootFacts) -> str:
     """Return instructions for saving the host's current iptables rules for the next boot."""
-    known = {
-        APT_INSTALL_COMMAND: "apt install iptables-persistent && netfilter-persistent save",
-        "dnf install": "dnf install iptables-services && iptables-save "
-        ">/etc/sysconfig/iptables; systemctl enable iptables",
-        "pacman -S": "iptables-save >/etc/iptables/iptables.rules; systemctl enable iptables",
-    }
-    # Saved rules would conflict with these firewalls, and Debian's iptables-persistent removes ufw.
-    active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
-    if "ufw.service" in active:
-        return edit_file_command(
-            "/etc/ufw/before.rules", "add the rule; if ufw is off, use a systemd unit"
-        )
-    if "firewalld.service" in active:
-        return "iptables-save  # add the rule to firewalld's permanent configuration"
-    return known.get(
-        package_install_command(facts),
-        "iptables-save  # add the rule to a unit that starts at boot",
-    )
+    note = save_chain_advice("each chain", (), iptables_rules_place(facts))
+    return Fix.advice(note, "iptables-save")

@@ -5,7 +5,7 @@ from blackstart.checking.addresses import (
     is_interface_up_before_unit,
     units_creating_interface,
 )
-from blackstart.checking.interfaces import persist_address_fix
+from blackstart.checking.interfaces import interface_autostart_fix, persist_address_fix
 from blackstart.checking.unsaved import (
     describe_firewall_rule,
     describe_unsaved_wireguard_peer,
@@ -32,7 +32,10 @@ from blackstart.model.network.vlans import (
     vlans_lost_at_restart,
 )
 from blackstart.model.outages.subjects import hosts_with_ssh_login
-from blackstart.model.repairs.sysctl import allow_nonlocal_bind
+from blackstart.model.repairs.drop_ins import retry_start
+from blackstart.model.repairs.firewalld import save_firewalld_opening
+from blackstart.model.repairs.network import enable_wait_online
+from blackstart.model.repairs.sysctl import allow_nonlocal_bind, persist_sysctl_fix
 from blackstart.model.site.virtual_addresses import virtual_addresses_of
 from blackstart.model.values.ip_addresses import canonical_address
 
@@ -44,10 +47,12 @@ __all__ = [
     "cluster_address_owners",
     "describe_firewall_rule",
     "describe_unsaved_wireguard_peer",
+    "enable_wait_online",
     "format_libvirt_vlan_xml",
     "format_vlan_ranges",
     "guest_address_book_row",
     "hosts_with_ssh_login",
+    "interface_autostart_fix",
     "interface_configuration",
     "is_generated_by_maas",
     "is_in_maas_zone",
@@ -56,8 +61,11 @@ __all__ = [
     "parse_ip_address",
     "parse_vlans",
     "persist_address_fix",
+    "persist_sysctl_fix",
     "possible_addresses_of_name",
+    "retry_start",
     "save_firewall_rules_fixes",
+    "save_firewalld_opening",
     "save_wireguard_peer_fix",
     "units_creating_interface",
     "virtual_addresses_of",

@@ -7,6 +7,7 @@ from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix
 
 NONLOCAL_BIND = FixKind("nonlocal-bind", Proof.CASE)
+IP_FORWARD = FixKind("ip-forward", Proof.CASE)
 
 
 def _set_sysctl(kind: FixKind, setting: str) -> Fix:
@@ -15,6 +16,26 @@ def _set_sysctl(kind: FixKind, setting: str) -> Fix:
     return kind.fix(*create_file_commands(file, setting), f"sysctl -p {file}")
 
 
-def allow_nonlocal_bind() -> Fix:
-    """Return the fix that lets programs bind to an IPv4 address before it exists."""
-    return _set_sysctl(NONLOCAL_BIND, "net.ipv4.ip_nonlocal_bind = 1")
+def allow_nonlocal_bind(version: int = 4) -> Fix:
+    """Return the fix that lets programs bind to an address of an IP version before it exists."""
+    return _set_sysctl(NONLOCAL_BIND, f"net.ipv{version}.ip_nonlocal_bind = 1")
+
+
+def persist_sysctl_fix(name: str, value: str, *, loses_filter: bool = False) -> Fix:
+    """Return the fix for IPv4 forwarding or nonlocal binds, and advice for any other sysctl.
+
+    ``loses_filter`` says that a boot also loses firewall rules for forwarded packets.
+    """
+    dotted = name.replace("/", ".")
+    advice = f"put '{name} = {value}' in a file in /etc/sysctl.d"
+    if dotted.startswith("net.ipv6.") and dotted.endswith(".forwarding"):
+        advice += ", but first give accept_ra = 2 to each interface on which the kernel accepts "
+        advice += "router advertisements, or it loses its IPv6 route and address"
+    if "forward" in name and loses_filter:
+        return Fix.advice(f"save the firewall's forwarding rules, and only then {advice}")
+    fixes = {
+        ("net.ipv4.ip_forward", "1"): _set_sysctl(IP_FORWARD, "net.ipv4.ip_forward = 1"),
+        ("net.ipv4.ip_nonlocal_bind", "1"): allow_nonlocal_bind(4),
+        ("net.ipv6.ip_nonlocal_bind", "1"): allow_nonlocal_bind(6),
+    }
+    return fixes.get((dotted, value), Fix.advice(advice))

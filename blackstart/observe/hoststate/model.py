@@ -9,6 +9,7 @@ from typing import Any
 
 from pydantic import ConfigDict, Field, model_validator
 
+from blackstart.model.network.routes import RoutingEntry
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
@@ -566,6 +567,7 @@ class HostState(Record):
     ``killed`` has the seconds for which the shutdown waited for each unit, or 0 if they are
     unknown; earlier formats have only the names. ``runs_systemd`` is false only if the system is
     known not to run it.
+    ``routing_entries`` has the attributes of ``routes``, which are not compared but serve fixes.
     """
 
     # Otherwise each record that contains a state would build this large schema again.
@@ -612,6 +614,7 @@ class HostState(Record):
     cluster_view: Observed[MachineClusterReport] = _NOT_READ
     clusters: Observed[HostClusters] = _NOT_READ
     custom: dict[str, Observed[dict[str, str]]] = {}
+    routing_entries: dict[str, tuple[RoutingEntry, ...]] = {}
     taken_at: int = 0
     containers_read_at: int = 0
     gaps: dict[str, str] = {}

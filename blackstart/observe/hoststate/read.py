@@ -36,6 +36,7 @@ from blackstart.observe.hoststate.subject import (
     UnreadableHostStateError,
 )
 from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
+from blackstart.observe.hoststate.subjects.addresses import parse_routing_entries
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.clusters import known_kinds
 from blackstart.observe.hoststate.subjects.custom import custom_subject
@@ -264,6 +265,9 @@ class HostStateReader:
             taken_at=_leading_time(output, "clock"),
             containers_read_at=_leading_time(output, "containers"),
         )
+        if state.routes.known:
+            entries = parse_routing_entries(output.lines("routes"))
+            state = state.model_copy(update={"routing_entries": entries})
         return state, needs_probe(output)
 
     @property

@@ -9,7 +9,7 @@ import re
 import socket
 import struct
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE
@@ -23,7 +23,7 @@ from blackstart.observe.hoststate.agent.services import RunningServices
 INTERFACES, DAEMON_JSON = "/etc/network/interfaces", "/etc/docker/daemon.json"
 DHCP_PORT = "67/udp"
 _MULTICAST_GROUPS = {"5353/udp": "224.0.0.251", "1900/udp": "239.255.255.250"}
-_STANZA = re.compile(r"(?ms)^[ \t]*iface\s+(\S+)\s+inet\s+(\w+)(.*?)(?=^[ \t]*iface\s|\Z)")
+_STANZA = re.compile(r"(?m)^[ \t]*iface\s+(\S+)\s+inet\s+(\w+)")
 
 
 def read_links() -> Json:
@@ -39,12 +39,12 @@ def read_links() -> Json:
             links[name] = {
                 "mtu": mtu_of(name),
                 "ports": sorted(port for port in ports if not TRANSIENT_INTERFACE.match(port)),
-                **(_find_daemon(index) or stanzas.get(name, {})),
+                **(_find_daemon(index, name) or stanzas.get(name, {})),
             }
     return links
 
 
-def _find_daemon(index: int) -> Json:
+def _find_daemon(index: int, name: str) -> Json:
     """Return the profile with which networkd or NetworkManager has configured an interface."""
     if match := re.search(
         r"(?m)^NETWORK_FILE=(.+)", read_text(f"/run/systemd/netif/links/{index}")
@@ -56,8 +56,24 @@ def _find_daemon(index: int) -> Json:
         if not any(
             match[1] in text and "external=true" in text for text in map(read_text, profiles)
         ):
-            return {"manager": "NetworkManager", "profile": match[1]}
+            profiles += glob.glob("/etc/NetworkManager/system-connections/*")
+            profile_type = dedicated_profile_type(profiles, match[1], name)
+            return {"manager": "NetworkManager", "profile": match[1], "profile_type": profile_type}
     return {}
+
+
+def dedicated_profile_type(keyfiles: Iterable[str], uuid: str, interface: str) -> str:
+    """Return the type of a profile, unless it is generated, temporary or fits other interfaces."""
+    for path in keyfiles:
+        text = read_text(path)
+        section = text.partition("[connection]")[2].partition("\n[")[0]
+        settings: dict[str, str] = dict(re.findall(r"(?m)^([\w-]+)=(.*)", section))
+        if settings.get("uuid") == uuid:
+            is_temporary = path.startswith("/run/") and "nm-generated=true" not in text
+            if is_temporary or "cloud-init" in path or settings.get("interface-name") != interface:
+                return ""
+            return settings.get("type", "").removeprefix("802-3-")
+    return ""
 
 
 def _read_stanzas() -> Json:
@@ -73,11 +89,9 @@ def _read_stanzas() -> Json:
     for path, text in texts.items():
         # cloud-init, Proxmox VE's SDN and its container set-up write their files anew.
         is_generated = re.search(r"cloud-init|/sdn$", path) or "BEGIN PVE" in read_text(RESOLV_CONF)
-        for name, method, body in () if is_generated else _STANZA.findall(text):
+        for name, method in () if is_generated else _STANZA.findall(text):
             stanza = {"manager": "ifupdown", "profile": path, "method": method}
             stanza["is_automatic"] = name in automatic.split()
-            stanza["has_gateway"] = re.search(r"(?m)^\s*gateway\s", body) is not None
-            stanza["is_ifupdown2"] = os.path.isdir("/etc/network/ifupdown2")
             stanzas.setdefault(name, stanza)
     return stanzas
 

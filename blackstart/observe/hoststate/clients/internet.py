@@ -22,7 +22,7 @@ def _working_public_resolvers(
         server
         for client in survey.clients.values()
         for server in client.replies
-        if client.resolved_by(server) and not pair.is_in_site(server)
+        if client.resolved_by(server) and not pair.is_private_resolver(server)
     }
 
 

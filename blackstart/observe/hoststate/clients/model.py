@@ -98,13 +98,16 @@ class HostInterface(Record):
     """An interface of the host, with the ``ports`` that it is built on.
 
     ``manager`` is ``ifupdown``, ``networkd``, ``NetworkManager`` or empty, and ``profile`` its file
-    or connection. The remaining fields describe an ifupdown stanza.
+    or connection. ``profile_type`` is set only for a NetworkManager profile that is bound to this
+    interface, and that no other program generates. The remaining fields describe an ifupdown
+    stanza; ``is_ifupdown2`` and ``has_gateway`` occur only in earlier formats.
     """
 
     mtu: int = 0
     ports: tuple[str, ...] = ()
     manager: str = ""
     profile: str = ""
+    profile_type: str = ""
     method: str = ""
     is_automatic: bool = True
     is_ifupdown2: bool = False

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from blackstart.linux.networks import is_loopback
 from blackstart.linux.resolvers import RESOLVED_STUB
-from blackstart.model.results.fixes import is_repair
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.client_names import DOCKER_RESOLVER
 from blackstart.observe.hoststate.agent.client_network import LOCAL_NAME, NOT_SENT
 from blackstart.observe.hoststate.agent.client_plan import HOST
@@ -24,10 +24,11 @@ LEASE_S = 3600
 
 
 class DnsFailureDiagnosis(NamedTuple):
-    """Why lookups fail, and the repair if one is known."""
+    """Why lookups fail, and any advice. Clients with the same ``group`` are one finding."""
 
     cause: str
     fix: str = ""
+    group: str = ""
 
 
 def compare_names(pair: ConnectivityBeforeAfter) -> None:
@@ -58,12 +59,13 @@ def compare_names(pair: ConnectivityBeforeAfter) -> None:
     else:
         needs = [*_settings_losses(pair)]
     servers_text = ", ".join(map(pair.describe, pair.new.settings.all_servers))
-    cause, fix = diagnosis or DnsFailureDiagnosis(f"its name servers ({servers_text}) fail")
+    cause, fix, group = diagnosis or DnsFailureDiagnosis(f"its name servers ({servers_text}) fail")
     inspect = pair.comparison.container_command(pair.owner, "inspect") if pair.owner else ""
-    shared = fix if is_repair(fix) else cause  # clients with the same repair are one finding
     fix = fix or inspect or "ls -l /etc/resolv.conf && cat /etc/resolv.conf /etc/nsswitch.conf"
     units = tuple(f"units/{unit}" for unit in repairs.units_that_lack_resolv_conf(pair))
-    pair.add_loss(NAMES, f"{text}: {cause}", fix, cause=shared, needs=tuple(needs), explains=units)
+    pair.add_loss(
+        NAMES, f"{text}: {cause}", fix, cause=group or cause, needs=tuple(needs), explains=units
+    )
 
 
 def _compare_resolver(pair: ConnectivityBeforeAfter, server: str) -> bool:
@@ -153,7 +155,7 @@ def _compare_working_lookups(pair: ConnectivityBeforeAfter) -> None:
     if worked and new.settings.is_private and not old.settings.is_private:
         text = f"in {pair.label}, only root can resolve names: others cannot read /etc/resolv.conf"
         pair.add_loss(
-            NAMES, text, "make /etc/resolv.conf readable where it is written", cause="mode"
+            NAMES, text, "let all users read /etc/resolv.conf, in whatever writes it", cause="mode"
         )
     elif any(new.lookups[name].error == NOT_SENT for name in worked):
         text = f"the lookups of {pair.label} were not repeated, to spare its resolvers"
@@ -197,7 +199,7 @@ def _diagnose_files(
         is_dns_working or not {"files", "dns"} <= {*new.settings.sources}
     ):
         was, now = (" ".join(client.settings.sources) for client in (old, new))
-        fix = "" if pair.owner else repairs.restore_sources(was)
+        fix = "" if pair.owner else Fix.advice(f"put 'hosts: {was}' back in /etc/nsswitch.conf")
         return DnsFailureDiagnosis(
             f"/etc/nsswitch.conf has the sources `{now}` instead of `{was}`", fix
         )
@@ -246,7 +248,15 @@ def _diagnose_servers(
         cause = f"{file} now leads to the name server {now} instead of {was}"
     else:
         return None
-    return DnsFailureDiagnosis(cause, repairs.restore_resolvers(pair))
+    return _stale_resolvers(pair, cause)
+
+
+def _stale_resolvers(pair: ConnectivityBeforeAfter, cause: str) -> DnsFailureDiagnosis:
+    """Group the containers that got the same former name servers from their engine."""
+    settings = pair.old.settings
+    is_inherited = pair.owner and not (pair.old.has_own_servers or pair.new.has_own_servers)
+    group = f"resolvers {settings.upstreams or settings.servers}" if is_inherited else ""
+    return DnsFailureDiagnosis(cause, repairs.restore_resolvers(pair), group)
 
 
 def _diagnose_network(
@@ -262,7 +272,7 @@ def _diagnose_network(
         if any(pair.new.lookups[name].error for name in resolved):
             cause = f"the name server {server} works, but lookups end at {settings.servers[0]}"
             is_stale = pair.owner and settings.upstreams == (server,)
-            return DnsFailureDiagnosis(cause, repairs.restore_resolvers(pair) if is_stale else "")
+            return _stale_resolvers(pair, cause) if is_stale else DnsFailureDiagnosis(cause)
         if not (resolved or is_loopback(server)) and {*failed} & {
             *pair.later.host.resolved_by(server)
         }:
@@ -281,10 +291,8 @@ def _is_beyond_site(pair: ConnectivityBeforeAfter, failed: Sequence[str]) -> boo
     def is_excused(name: str) -> bool:
         addresses = pair.old.lookups[name].addresses if name in pair.old.lookups else ()
         if name == pair.earlier.outside_name or not all(map(pair.is_in_site, addresses)):
-            in_site = [
-                server for server in pair.new.settings.all_servers if pair.is_in_site(server)
-            ]
-            return not (in_site and is_internet_up(pair))
+            has_private = any(map(pair.is_private_resolver, pair.new.settings.all_servers))
+            return not (has_private and is_internet_up(pair))
         is_unknown = any("NXDOMAIN" in results.values() for results in pair.new.replies.values())
         return (
             is_old and is_unknown and not any(is_on_host(before, address) for address in addresses)
@@ -296,6 +304,8 @@ def _is_beyond_site(pair: ConnectivityBeforeAfter, failed: Sequence[str]) -> boo
 def _excuse(pair: ConnectivityBeforeAfter, text: str, failed: Sequence[str]) -> None:
     is_outside = pair.earlier.outside_name in failed
     reason = "the internet seems to be down" if is_outside else "its machine may be switched off"
+    if is_outside and pair.later.reaches_mirror:
+        reason = "a resolver on the internet seems to be down"
     pair.comparison.add_gap("", f"lookups of {join_first_names(failed, 3)}", reason)
     if pair.causes.setdefault(reason, pair.key) == pair.key:
         servers = ", ".join(pair.new.settings.upstreams or pair.new.settings.servers)

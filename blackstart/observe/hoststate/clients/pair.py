@@ -6,9 +6,10 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from glob import escape
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 
+from blackstart.linux.networks import TUNNEL, is_in_site
 from blackstart.model.firewall.listing import read_ruleset
 from blackstart.model.firewall.rules import DROP, FirewallPacket, ruleset_verdicts
 from blackstart.observe.hoststate.agent.client_plan import HOST
@@ -24,6 +25,8 @@ from blackstart.observe.hoststate.clients.site import is_on_host, is_site_addres
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
+_MAGIC_DNS = "100.100.100.100"
+_MESH_NETWORK = ip_network("100.64.0.0/10")
 _FORWARDING = re.compile(r"(?i)forward|postrouting|masquerade|docker|podman")
 
 
@@ -75,6 +78,13 @@ class ConnectivityBeforeAfter:
         """Return whether the client needs no internet to reach an address."""
         is_known = address in self.comparison.rules.peers
         return is_known or is_site_address(self.comparison.before, self.old, address)
+
+    def is_private_resolver(self, address: str) -> bool:
+        """Return whether a resolver is the owner's: in the site, or in a VPN such as a tailnet."""
+        if self.is_in_site(address) or address == _MAGIC_DNS or is_in_site(address, ()):
+            return True
+        path = self.earlier.host.paths.get(address)
+        return bool(path and TUNNEL.match(path.interface)) and ip_address(address) in _MESH_NETWORK
 
     def add_loss(self, item: str, text: str, fix: str, *, cause: str = "", **more: Any) -> None:
         """Record the loss of ``KIND/ITEM``. It follows from an earlier one with that ``cause``."""

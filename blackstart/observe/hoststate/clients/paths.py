@@ -7,12 +7,14 @@ from glob import escape
 from ipaddress import ip_address, ip_network
 
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE, TUNNEL, is_address
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import GATEWAY, INTERNET, INTERNET_6
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.internet import is_internet_up
 from blackstart.observe.hoststate.clients.model import MTU, PART, PATH, HostInterface, KernelRoute
 from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
+from blackstart.observe.hoststate.clients.routing_fixes import configuration_of, mtu_fix
 from blackstart.observe.hoststate.clients.site import is_on_host
 from blackstart.observe.hoststate.model import HostState
 
@@ -39,17 +41,12 @@ def compare_link_mtus(host: ConnectivityBeforeAfter) -> None:
     shrunk = [
         name for name, link in new.items() if name in used & old.keys() and link.mtu < old[name].mtu
     ]
-    fixes = [repairs.restore_mtu(name, new[name], old[name].mtu) for name in shrunk]
+    fix = mtu_fix(host.comparison.after, {name: old[name].mtu for name in shrunk})
     for name in shrunk:
         was, now = old[name].mtu, new[name].mtu
         text = f"the MTU of {name} was {was}, and is now {now}, so larger packets are lost"
         if host.comparison.rebooted and new[name].profile.startswith("/"):
             text += f": {new[name].profile} did not set it at boot"
-        fix = (
-            " && ".join(fixes)
-            if all(fixes)
-            else f"set the MTU of {name} to {was} where it is configured"
-        )
         host.add_loss(
             f"{MTU}/{name}",
             text,
@@ -256,8 +253,11 @@ def _repair(pair: ConnectivityBeforeAfter, peer: str, was: KernelRoute, now: Ker
         return f"give the network of {now.interface} a subnet that the site does not use"
     if was.next_hop == now.next_hop:
         return repairs.LIST_RULES if pair.is_newly_filtered(peer, "tcp", 443) else inspect
-    if peer == INTERNET and was.interface != now.interface:
-        return repairs.remove_default_route(after, now) or inspect
+    if peer == INTERNET and now.interface not in ("", was.interface):
+        note = f"give the default route {now.next_hop} a higher metric than that of {was.interface}"
+        return Fix.advice(
+            f"{note}, in {configuration_of(after, now.interface)}", "ip route", needs_root=False
+        )
     return inspect
 
 

@@ -7,12 +7,15 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from ipaddress import ip_interface
+from shlex import quote
 from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.networks import TRANSIENT_INTERFACE as TRANSIENT_INTERFACE  # noqa: PLC0414
+from blackstart.model.network.routes import RoutingEntry, parse_route, parse_rule
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.clusters.kinds.bond import INTERFACES
-from blackstart.observe.hoststate.clients.repairs import restore_address, restore_route
+from blackstart.observe.hoststate.clients.routing_fixes import address_fix, route_fix
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup, Lines
@@ -81,15 +84,16 @@ def _compare_addresses(
             text += f", and it has {successor} instead" * bool(successor)
             if comparison.rebooted and interface.name in configured and not interface.dynamic:
                 text += ": no configuration adds it at boot"
-            fix = (
-                ""
-                if interface.dynamic
-                else restore_address(comparison.after, interface.name, address)
-            )
+            if interface.dynamic:
+                fix = Fix.advice(
+                    "", f"ip address show dev {quote(interface.name)}", needs_root=False
+                )
+            else:
+                fix = address_fix(comparison.after, interface.name, address)
             comparison.add_missing(
                 "addresses",
                 text,
-                fix or f"ip address show dev {interface.name}",
+                fix,
                 subject,
                 before=address,
                 after=successor,
@@ -144,18 +148,33 @@ def _is_assigned_by_provider(old: str, new: str, leased: Iterable[str]) -> bool:
 
 def _parse_routes(lines: Lines) -> dict[str, str]:
     """Return the interface of each configured route. A policy rule has none."""
+    return {key: entries[-1].interface for key, entries in parse_routing_entries(lines).items()}
+
+
+def parse_routing_entries(lines: Lines) -> dict[str, tuple[RoutingEntry, ...]]:
+    """Return the configured routes and policy rules, by the names under which they are compared."""
     routes4, routes6, rules4, rules6 = (json.loads(line or "[]") for line in lines)
-    found = dict(_routes([*routes4, *routes6]))
-    for version, rules in ((4, rules4), (6, rules6)):
-        for rule in (it for it in rules if 0 < it["priority"] < 32766):
+    entries: dict[str, tuple[RoutingEntry, ...]] = {}
+    for key, entry in (
+        *_routes(4, routes4),
+        *_routes(6, routes6),
+        *_rules(4, rules4),
+        *_rules(6, rules6),
+    ):
+        entries[key] = (*entries.get(key, ()), entry)
+    return entries
+
+
+def _rules(version: int, rules: list[dict[str, Any]]) -> Iterator[tuple[str, RoutingEntry]]:
+    for rule in rules:
+        if 0 < rule["priority"] < 32766:
             # A rule without a priority gets the next free one, which depends on the start order.
             words = (f"{key} {value}".removesuffix(" None") for key, value in rule.items())
-            text = " ".join(it for it in words if not it.startswith(("priority", "protocol")))
-            found[f"rule (IPv{version}) {text}"] = ""
-    return found
+            text = " ".join(word for word in words if not word.startswith(("priority", "protocol")))
+            yield f"rule (IPv{version}) {text}", parse_rule(version, rule)
 
 
-def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
+def _routes(version: int, routes: list[dict[str, Any]]) -> Iterator[tuple[str, RoutingEntry]]:
     for route in (it | hop for it in routes for hop in it.get("nexthops", [{}])):
         gateway, table, kind = (route.get(key, "") for key in ("gateway", "table", "type"))
         if kind in ("local", "broadcast", "multicast", "anycast") or table == _TAILSCALE_TABLE:
@@ -165,9 +184,9 @@ def _routes(routes: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
         is_default = route["dst"] == "default" and bool(gateway)
         # A DHCP client adds routes to its servers, and a router may change its link-local address.
         if route.get("protocol") in _CONFIGURED or (is_default and "." in gateway):
-            yield name, route.get("dev", "")
+            yield name, parse_route(version, route)
         elif is_default:
-            yield IPV6_DEFAULT, route.get("dev", "")
+            yield IPV6_DEFAULT, parse_route(version, route)
 
 
 def _compare_routes(
@@ -191,9 +210,10 @@ def _compare_routes(
             fix = "unless it was a temporary ban, add it to the network configuration"
             comparison.add_warning("routes", f"{what} is missing", subject, fix=fix, before=route)
         else:
-            fix = "ip rule" if is_rule else "ip route show table all"
-            if not (route.startswith("default") and name in leased):
-                fix = restore_route(comparison.after, name, route) or fix
+            is_leased = route.startswith("default") and name in leased and " table " not in route
+            fix = "ip route show table all"
+            if not (is_leased or route == IPV6_DEFAULT):
+                fix = route_fix(comparison.before, comparison.after, route)
             needs = (f"interface {name}",)
             comparison.add_missing(
                 "routes", f"{what} is missing", fix, subject, before=route, needs=needs

@@ -10,6 +10,7 @@ from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.networks import ENGINE_BRIDGE
+from blackstart.model.firewall.advice import save_chain_advice
 from blackstart.model.firewall.connections import (
     ANY_ADDRESS,
     INTERNET,
@@ -20,7 +21,7 @@ from blackstart.model.firewall.connections import (
 )
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, FirewallPacket, ruleset_verdicts
-from blackstart.model.results.fixes import until_next_boot
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import FirewallState, HostState
 from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup
@@ -31,13 +32,10 @@ from blackstart.observe.hoststate.subjects.firewall_engines import (
     needs_podman_network,
 )
 from blackstart.observe.hoststate.subjects.firewall_fixes import (
-    RESTART_DOCKER,
-    SAVE,
+    DOCKER_RULES_ADVICE,
     docker_rules_cause_and_fix,
+    lost_rule_fix,
     opens_port,
-    refill_ipset_command,
-    restore_command,
-    run_now_and_at_boot,
 )
 from blackstart.observe.hoststate.subjects.firewall_rules import NAT, parse_firewall
 from blackstart.observe.hoststate.subjects.ports import is_forwarded, lasting_listeners
@@ -143,7 +141,8 @@ def _compare_ipsets(
             port, protocol = key.split("/")
             if "dport" not in rule or opens_port(f"{rule} accept", int(port), protocol):
                 text = f"port {key} admits only the IP set {name}, which is now empty"
-                fix = refill_ipset_command(name, old.ipsets[name])
+                members = ", ".join(old.ipsets[name])
+                fix = Fix.advice(f"add {members} to {name}, and to whatever creates it at boot")
                 about: dict[str, Any] = {"before": "open", "after": "blocked", "needs": UNITS}
                 comparison.add_missing("firewall", text, fix, key, port=key, **about)
 
@@ -187,13 +186,14 @@ def _compare_firewalls(
             text += ", but Docker manages it"
             comparison.add_change("firewall", text, f"{chain}/{rule}", **about)
         elif replaced or (chain, rule) in bans or _only_filters_input(old, chain, rule):
-            fix = f"if it is still needed, {SAVE}"
+            fix = f"if it is still needed, {save_chain_advice(chain, [rule])}"
             comparison.add_warning("firewall", text, f"{chain}/{rule}", fix=fix, **about)
         else:
             text += ": nothing restores it at boot" * comparison.rebooted
-            fix = restore_command(old, comparison.after, chain, rule)
+            fix = lost_rule_fix(old, new, chain, rule)
             if (chain, rule) in of_docker and " raw " in chain:
-                fix, about["needs"] = until_next_boot(RESTART_DOCKER), (*UNITS, "firewall/Docker")
+                fix = DOCKER_RULES_ADVICE
+                about["needs"] = (*UNITS, "firewall/Docker")
             comparison.add_missing("firewall", text, fix, f"{chain}/{rule}", **about)
     for chain, rule in (it for it in added if it not in (*explained, *bans)):
         text = f"the firewall rule `{rule}` of {chain} is new"
@@ -202,8 +202,12 @@ def _compare_firewalls(
             text = f"forwarding was allowed, and is now dropped by the policy of {chain}"
             text += f", for the clients on {', '.join(inner)}"
             is_of_docker = "Docker" in new.nat_of and (chain, rule) in _DOCKER_POLICY
-            accept = f"{chain.split()[0]} -P FORWARD ACCEPT"
-            fix = run_now_and_at_boot(accept, comparison.after) if is_of_docker else _LIST
+            fix = _LIST
+            if is_of_docker:
+                fix = Fix.advice(
+                    f"accept the traffic of {', '.join(inner)} and its replies in the chain "
+                    "DOCKER-USER at each boot, because Docker sets this policy"
+                )
             comparison.add_missing("firewall", text, fix, f"{chain}/{rule}", after=rule)
         else:
             fix = "if you did not add it, check which clients it admits or blocks"
@@ -279,7 +283,7 @@ def _compare_effects(
             rf"\b{packet.port}\b|{re.escape(str(packet.source).rpartition('.')[0] or '::::')}"
         )
         opening = _opening_rules(missing, packet) if was == ACCEPT else []
-        fix = restore_command(old, comparison.after, *opening[0]) if opening else _LIST
+        fix = lost_rule_fix(old, new, *opening[0]) if opening else _LIST
         for state, rules in (("is missing", missing), ("is new", added)):
             found = [rule for rule in rules if rule in opening]
             found += [it for it in rules if mention.search(it[1]) or len(missing + added) == 1]

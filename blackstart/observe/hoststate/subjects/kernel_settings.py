@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
+import re
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
+from blackstart.model.firewall.listing import filters_input
+from blackstart.model.repairs.sysctl import persist_sysctl_fix
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS
 from blackstart.observe.hoststate.subject import (
@@ -58,10 +60,16 @@ def _parse_sysctls(lines: Lines) -> dict[str, str]:
     }
 
 
-def set_sysctl_command(path: str, value: str) -> str:
-    """Return the command that sets a sysctl now and at boot, in a file that is applied last."""
-    file = "/etc/sysctl.d/zz-local.conf"
-    return f"echo {shlex.quote(f'{path} = {value}')} >>{file} && sysctl -p {file}"
+def _has_lost_forward_filter(comparison: HostStateChangesBuilder) -> bool:
+    """Return whether a rule is missing that kept the host from forwarding everything."""
+    old, new = comparison.before.firewall.value, comparison.after.firewall.value
+    return any(
+        rule not in (new.chains.get(chain, ()) if new else ())
+        for chain, rules in (old.chains.items() if old else ())
+        if not filters_input(chain, rules)
+        for rule in rules
+        if re.search(r"(?i)\b(drop|reject)\b", rule)
+    )
 
 
 def _compare_sysctls(
@@ -79,7 +87,7 @@ def _compare_sysctls(
             text += ": Podman turns it on, and none of its containers needs it now"
             comparison.add_change("sysctls", text, name, **states)
         elif is_reset:
-            fix = set_sysctl_command(path, was)
+            fix = persist_sysctl_fix(path, was, loses_filter=_has_lost_forward_filter(comparison))
             comparison.add_missing(
                 "sysctls",
                 f"{text}: no file sets it at boot",

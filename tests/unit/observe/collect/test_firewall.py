@@ -126,12 +126,12 @@ NAT = "chain out { type nat hook postrouting priority 100; %s }"
         (table(OPEN, NAT % "oif lan masquerade;"), table(OPEN, NAT % ""), "settings_are_written"),
     ],
 )
-def test_printed_fix_saves_the_unsaved_nftables_rules(tmp_path, live, saved, check):
+def test_advice_names_the_file_for_unsaved_nftables_rules(tmp_path, live, saved, check):
     facts = saying("firewall", *run_script(tmp_path, live, saved))
     assert ask(check, facts).verdict == "fail"
-    fix = "; ".join(save_firewall_rules_fixes(facts.unsaved_firewall_rules.value, facts))
-    assert LocalRunner().run("here", fix, timeout_s=60).ok
-    fixed = saying("firewall", *run_script(tmp_path, live, (tmp_path / "saved.nft").read_text()))
+    (fix,) = save_firewall_rules_fixes(facts.unsaved_firewall_rules.value, facts)
+    assert str(tmp_path / "saved.nft") in fix.data.note
+    fixed = saying("firewall", *run_script(tmp_path, live, live))
     assert fixed.unsaved_firewall_rules.value == fixed.saved_firewalls.value[0].blocked == ()
 
 

@@ -1,7 +1,5 @@
 """Compare constructed clients. ``test_lab.py`` has the cases that a kernel can show."""
 
-import json
-import subprocess
 from datetime import date
 from types import SimpleNamespace
 
@@ -19,9 +17,7 @@ from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.clients.model import (
     DnsResolverSettings,
     HostConnectivityState,
-    HostInterface,
 )
-from blackstart.observe.hoststate.clients.repairs import restore_mtu
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.logs import explain
@@ -163,28 +159,40 @@ def test_name_server_is_awaited_if_a_lease_may_bring_it(method, expected):
     "manager",
     ["resolvconf", "openresolv", "systemd-resolved", "NetworkManager", "dhclient", "dhcpcd", ""],
 )
-def test_name_server_has_a_fix_only_if_its_manager_is_known(manager):
+def test_name_server_is_named_in_advice_for_each_manager(manager):
     after = site(EMPTY, resolv_conf_manager=manager, links={"eth0": {"manager": manager}})
     (problem,) = compare(state(**site(WORKS)), state(**after)).lost
-    assert (is_repair(problem.fix) and ROUTER in problem.fix) is bool(manager)
+    assert not is_repair(problem.fix)
+    assert ROUTER in problem.fix
 
 
-def test_fix_keeps_the_other_settings_in_daemon_json(tmp_path):
-    (tmp_path / "daemon.json").write_text('{"data-root": "/srv", "dns": []}')
+def test_containers_without_a_name_server_are_one_loss_that_names_daemon_json():
     before, after = (state(**site(WORKS, own, uses_daemon_json=True)) for own in (WORKS, EMPTY))
-    fix = compare(before, after).lost[0].fix
-    edit = fix.partition(" && systemctl")[0].replace("/etc/docker", str(tmp_path))
-    subprocess.run(["sh", "-c", edit], check=True)
-    assert is_repair(fix)
-    assert json.loads((tmp_path / "daemon.json").read_text()) == {
-        "data-root": "/srv",
-        "dns": [ROUTER],
-    }
+    (loss,) = assess("nas", before, after).losses
+    assert not is_repair(loss.problem.fix)
+    assert f"{ROUTER} in /etc/docker/daemon.json" in loss.problem.fix
 
 
-def test_docker_is_not_restarted_while_a_temporary_container_runs():
-    after = site(WORKS, EMPTY, uses_daemon_json=True) | engines(a={}, b={}, job={"one_off": True})
-    assert not is_repair(compare(state(**site(WORKS, WORKS)), state(**after)).lost[0].fix)
+@pytest.mark.parametrize("is_online", [True, False])
+@pytest.mark.parametrize(
+    ("server", "interface", "is_private"),
+    [
+        ("100.100.100.100", "eth0", True),
+        ("fd7a:115c:a1e0::53", "tailscale0", True),
+        ("100.70.0.53", "tailscale0", True),
+        ("10.8.0.1", "wg0", True),
+        ("100.70.0.53", "eth0", False),
+        (PUBLIC, "wg0", False),
+    ],
+)
+def test_resolver_of_a_vpn_is_lost_while_the_internet_works(
+    server, interface, is_private, is_online
+):
+    paths = {"paths": {server: {"address": server, "interface": interface}}}
+    works = client(server, replies={server: "NOERROR"}) | paths
+    fails = client(server, error="SERVFAIL", replies={server: "SERVFAIL"}) | paths
+    changes = compare(state(**site(works)), state(**site(fails, reaches_mirror=is_online)))
+    assert bool(changes.lost) is (is_private and is_online)
 
 
 def test_lost_secondary_address_does_not_hide_a_lost_route():
@@ -192,16 +200,6 @@ def test_lost_secondary_address_does_not_hide_a_lost_route():
     before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
     losses = assess("nas", before, state(addresses=ADDRESSES, routes={})).losses
     assert [loss.problem.part for loss in losses] == ["addresses", "routes"]
-
-
-def test_fix_replaces_the_mtu_of_one_stanza(tmp_path):
-    file, text = tmp_path / "interfaces", "iface eth1 inet manual\n    mtu 1500\n"
-    file.write_text(text + text.replace("eth1", "eth10"))
-    fix = restore_mtu(
-        "eth1", HostInterface(manager="ifupdown", profile=str(file), method="manual"), 9000
-    )
-    subprocess.run(["sh", "-c", fix.partition(" && ip")[0]], check=True)
-    assert file.read_text() == text.replace("1500", "9000") + text.replace("eth1", "eth10")
 
 
 def test_resolver_gets_five_queries_a_second_until_the_deadline(monkeypatch):
@@ -310,7 +308,7 @@ def test_setting_that_disables_dockers_rules_is_named(setting, is_cause):
     after = state(**site(WORKS, WORKS, docker_disabled=(setting,)))
     cause, fix = docker_rules_cause_and_fix(after)
     assert (setting in cause) == is_cause
-    assert ("systemctl restart" in fix) != is_cause
+    assert ("flushing" in fix) != is_cause
 
 
 @pytest.mark.parametrize(
@@ -331,6 +329,5 @@ def test_dangling_resolv_conf_is_replaced_by_a_file():
     after = site(EMPTY, dangling_resolv_conf="/run/systemd/resolve/resolv.conf")
     (loss,) = compare(state(**site(WORKS)), state(**after)).lost
     assert "is a link to /run/systemd/resolve/resolv.conf, which is missing" in loss.text
-    assert loss.fix.startswith("rm /etc/resolv.conf && ")
-    assert f"nameserver {ROUTER}" in loss.fix
-    assert is_repair(loss.fix)
+    assert f"{ROUTER} in a regular file" in loss.fix
+    assert not is_repair(loss.fix)

@@ -1,10 +1,13 @@
-"""A port that a missing firewall rule has closed is one loss, whose fix restores the rule."""
+"""A port that a missing firewall rule has closed is one loss, with a fix for firewalld."""
 
 import json
 from datetime import date
 
 import pytest
 
+from blackstart.checking.unsaved import save_firewall_rules_fixes
+from blackstart.model.hosts.unsaved import UnsavedFirewallRule
+from blackstart.model.repairs.firewalld import save_firewalld_opening
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
@@ -16,10 +19,13 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
 )
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
-from blackstart.observe.hoststate.subjects.firewall_fixes import SAVE, opens_port, restore_command
+from blackstart.observe.hoststate.subjects.firewall_fixes import lost_rule_fix, opens_port
+from tests.support.checks.host_boots import well
 from tests.support.states.host_states import LISTENER, page, rules, state
 
 ZONE = "inet firewalld filter_IN_public"
+NAT_ZONE = "inet firewalld nat_POST_public"
+MASQUERADE = 'oifname != "lo" masquerade'
 HTTP = "-p tcp -m tcp --dport 80 -j ACCEPT"
 TRANSLATED = {"op": "in", "left": {"ct": {"key": "status"}}, "right": "dnat"}
 NOT_UNDERSTOOD = {"op": "==", "left": {"meta": {"key": "mark"}}, "right": 1}
@@ -83,7 +89,7 @@ def test_emptied_ip_set_is_a_loss_only_if_a_request_fails(error, fixes):
         "mon", with_set(host(), "#ipset add lan 192.0.2.1"), with_set(host(error=error))
     )
     found = [loss.problem.fix for loss in result.losses]
-    assert [is_repair(fix) and "add lan 192.0.2.1" in fix for fix in found] == fixes
+    assert ["add 192.0.2.1 to lan" in fix for fix in found] == fixes
 
 
 def test_tolerated_request_covers_the_rule_that_blocks_it():
@@ -118,23 +124,44 @@ def test_rule_opens_a_port_by_its_number_and_protocol(rule, expected):
         ),
         (f"{ZONE}_allow", "ip daddr 192.0.2.9 tcp dport 80 accept", "firewall-cmd --list-all"),
         ("inet firewalld filter_IN_gone_allow", "tcp dport 80 accept", "firewall-cmd --list-all"),
-        ("inet own in", "tcp dport 80 accept", "nft 'insert rule inet own in tcp dport 80 accept'"),
-        ("inet own gone", "tcp dport 80 accept", SAVE),
-        ("inet own guarded", "tcp dport 80 accept", SAVE),
-        ("iptables filter INPUT", HTTP, f"iptables -t filter -I INPUT {HTTP} && printf"),
+        (f"{ZONE}_deny", "tcp dport 22 drop", "firewall-cmd --list-all"),
+        (f"{NAT_ZONE}_allow", MASQUERADE, "firewall-cmd --permanent --add-masquerade"),
+        (f"{NAT_ZONE}_allow", f"ip saddr 10.8.0.0/24 {MASQUERADE}", "firewall-cmd --list-all"),
+        ("inet own in", "tcp dport 80 accept", "nft list ruleset  #"),
+        ("iptables filter INPUT", HTTP, "iptables-save  #"),
+        ("iptables nat POSTROUTING", "-j MASQUERADE", "iptables-save  #"),
+        ("iptables filter ufw-user-input", HTTP, "ufw status verbose  #"),
     ],
 )
-def test_fix_uses_the_firewalls_manager_and_admits_no_other_client(chain, rule, start):
-    chains = dict.fromkeys((ZONE, "inet own in", "iptables filter INPUT"), ())
-    firewall = FirewallState(chains=chains | {"inet own guarded": ("ip saddr 192.0.2.0/28 drop",)})
-    assert restore_command(
-        FirewallState(chains={chain: (rule,)}), state(firewall=firewall), chain, rule
-    ).startswith(start)
+def test_only_firewalld_gets_a_fix_and_it_admits_no_other_client(chain, rule, start):
+    new = FirewallState(chains={ZONE: (), NAT_ZONE: ()})
+    fix = lost_rule_fix(FirewallState(chains={chain: (rule,)}), new, chain, rule)
+    assert fix.startswith(start)
+    assert is_repair(fix) is ("--permanent" in start)
 
 
-def test_rule_that_bypassed_ufw_is_restored_with_ufw():
-    firewall = FirewallState(chains={"iptables filter ufw-user-input": ()})
-    fix = restore_command(
-        firewall, state(firewall=firewall), "iptables filter INPUT", f"-s 192.0.2.0/24 {HTTP}"
-    )
-    assert fix == "ufw allow from 192.0.2.0/24 to any port 80 proto tcp"
+def test_port_is_not_opened_without_its_lost_exception():
+    chain, rule = f"{ZONE}_allow", "tcp dport 80 accept"
+    old = FirewallState(chains={chain: (rule,), f"{ZONE}_deny": ("ip saddr 10.0.0.0/8 drop",)})
+    assert not is_repair(lost_rule_fix(old, FirewallState(chains={ZONE: ()}), chain, rule))
+
+
+def test_port_forward_is_not_saved_because_it_may_redirect_the_login():
+    forward = "--zone=public --add-forward-port=port=22:proto=tcp:toport=2222:toaddr="
+    assert not save_firewalld_opening(forward).data.commands
+
+
+def test_lost_rules_of_a_chain_share_advice_that_keeps_their_order():
+    lost = ("hook output policy accept", 'oif "wg0" accept', "reject")
+    before = state(firewall=FirewallState(chains={"inet filter output": lost}))
+    losses = assess("mon", before, state(firewall=FirewallState())).losses
+    (fix,) = {loss.problem.fix for loss in losses}
+    assert not is_repair(fix)
+    assert fix.endswith('oifname "wg0" accept, then reject')
+
+
+def test_unsaved_drop_gets_advice_that_lists_its_whole_table():
+    drop = UnsavedFirewallRule(chain="iptables filter INPUT", text="-j DROP", position="first")
+    (fix,) = save_firewall_rules_fixes([drop], well())
+    assert not is_repair(fix)
+    assert fix.data.command_line == "iptables-save -t filter"
