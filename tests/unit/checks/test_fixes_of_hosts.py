@@ -20,14 +20,14 @@ EXPORTER = {"listening": "0016", "systemd +": "node_exporter.service running ena
 @pytest.mark.parametrize(
     ("check", "parts", "printed", "absent"),
     [
-        ("vlans_are_as_written", VLAN | DEBIAN, "ifdown vmbr0; ifup vmbr0", "ifreload"),
-        ("vlans_are_as_written", VLAN | IFUPDOWN2, "ifreload -a", "ifdown"),
+        ("vlans_are_as_written", VLAN | DEBIAN, "from a console", "ifreload"),
+        ("vlans_are_as_written", VLAN | IFUPDOWN2, "from a console", "ifdown"),
         ("bridge_ports_are_pinned", LOOSE | DEBIAN, "10-eno1.link", "pve-network"),
         ("bridge_ports_are_pinned", LOOSE, "pve-network-interface-pinning", "dracut"),
-        ("bridge_ports_are_pinned", LOOSE | FEDORA, "dracut -f", "update-initramfs"),
+        ("bridge_ports_are_pinned", LOOSE | FEDORA, "rebuild the initrd", "update-initramfs"),
         ("no_network_change_is_staged", {"staged": "staged"}, "web interface", "netplan try"),
         ("arrays_are_declared", FEDORA | {"links": ""}, "dracut -f", "update-initramfs"),
-        ("settings_are_written", NAT | DEBIAN, "netfilter-persistent save", "dnf"),
+        ("settings_are_written", NAT | DEBIAN, "iptables-persistent", "dnf"),
         ("settings_are_written", NAT | FEDORA, "iptables-services", "apt "),
         ("settings_are_written", NAT | UFW, "before.rules", "iptables-persistent"),
         ("node_is_measured", EXPORTER, "restart node_exporter.service", "prometheus-"),

@@ -13,9 +13,7 @@ from blackstart.checking.fixes import (
     with_shell_comment,
 )
 from blackstart.checking.interfaces import persist_address_fix
-from blackstart.checks.test_by_hand import _server_unit_fix
 from blackstart.checks.test_fstab import _option_fix
-from blackstart.model.hosts.manual_changes import ManuallyStartedProcess
 from blackstart.model.hosts.services import ServiceWithChangedFiles
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.checks.host_boots import well
@@ -63,17 +61,6 @@ def test_fix_for_a_misspelled_mount_option_edits_only_the_options_field_of_fstab
     assert output == "systemctl daemon-reload\n"
 
 
-def test_fix_for_a_manually_started_server_writes_a_systemd_unit_from_its_process(paste, tmp_path):
-    (tmp_path / "ps").write_text("#!/bin/sh\necho game --port 8130\n")
-    (tmp_path / "ps").chmod(0o755)
-    fix = _server_unit_fix(ManuallyStartedProcess(name="game", address="*:8130", pid=os.getpid()))
-    assert paste(fix.replace("/etc/systemd/system", str(tmp_path))).endswith(
-        "systemctl enable game-8130.service\n"
-    )
-    unit = (tmp_path / "game-8130.service").read_text()
-    assert f"WorkingDirectory={os.path.realpath('.')}\nExecStart=game --port 8130\n" in unit
-
-
 @pytest.mark.parametrize(
     ("unit", "message", "command"),
     [
@@ -105,25 +92,14 @@ def test_fix_for_a_service_config_error_opens_the_file_in_an_editor_and_restarts
 @pytest.mark.parametrize(
     ("stanza", "expected"),
     [
-        ({"ifupdown2": False}, "inet static' '    address 192.0.2.53/24' '' >>/etc/network/"),
+        ({"ifupdown2": False}, "its own auto line"),
         ({"ifupdown2": True}, f"{EDIT} +"),
     ],
 )
-def test_fix_for_a_non_persistent_ip_edits_the_configuration_of_the_right_nic(stanza, expected):
+def test_fix_for_a_non_persistent_ip_opens_the_configuration_of_the_right_nic(stanza, expected):
     facts = well()
     first = next(it for it in facts.ifupdown_interfaces.value if it.name != "lo").model_copy(
         update=stanza
     )
     facts = facts.model_copy(update={"ifupdown_interfaces": seen((first,), "ifupdown")})
     assert expected in persist_address_fix(f"192.0.2.53/24 on {first.name}", facts)
-
-
-def test_running_the_fix_for_a_non_persistent_ip_twice_adds_the_address_once(paste, tmp_path):
-    facts, file = well(), tmp_path / "interfaces"
-    stanza = facts.ifupdown_interfaces.value[-1].model_copy(update={"ifupdown2": False})
-    facts = facts.model_copy(update={"ifupdown_interfaces": seen((stanza,), "ifupdown")})
-    fix = persist_address_fix(f"192.0.2.53/24 on {stanza.name}", facts)
-    file.touch()
-    for _ in range(2):
-        paste(fix.replace(stanza.file, str(file)))
-    assert file.read_text().count("address 192.0.2.53/24") == 1

@@ -27,10 +27,10 @@ OUTAGES = {
     "overlap": ("ip address add 10.9.0.254/16 dev docker0", "10.9.0.0/16 of the bridge docker0"),
     "route MTU": ("ip route add 10.9.0.1 via 192.0.2.1 mtu 1280", "its route sets that MTU"),
 }
-REPAIRABLE = {
-    "MTU": ("ip link set eth1 mtu 1500", "eth1 inet static\n    mtu 9000\n"),
-    "route": ("ip route del default", "post-up ip route replace default via 192.0.2.1 dev eth0"),
-    "metric": ("ip route add default via 10.0.20.9", "eth1 inet static\nEND"),
+ADVICE = {
+    "MTU": ("ip link set eth1 mtu 1500", "MTU 9000 in the stanza of eth1"),
+    "route": ("ip route del default", "0.0.0.0/0 via 192.0.2.1 dev eth0"),
+    "metric": ("ip route add default via 10.0.20.9", "dev eth1 a higher metric"),
 }
 HARMLESS = {
     "other resolver, gateway and MTU": "sed -i /2.1$/d /etc/resolv.conf; ip link set eth0 mtu 4000;"
@@ -72,15 +72,15 @@ def test_outage_is_one_loss_that_names_its_cause(lab, name):
     assert cause in reasons[0]
 
 
-@pytest.mark.parametrize("name", REPAIRABLE)
-def test_fix_restores_the_path_and_is_saved(lab, name):
-    script, saved = REPAIRABLE[name]
-    losses_after = watch(lab)
-    losses = losses_after(script)
+@pytest.mark.parametrize("name", ADVICE)
+def test_advice_for_ifupdown_names_the_setting_and_its_file(lab, name):
+    script, setting = ADVICE[name]
+    losses = watch(lab)(script)
     assert len(losses) == 1, "\n".join(loss.explanation for loss in losses)
-    assert is_repair(losses[0].problem.fix)
-    assert not losses_after(losses[0].problem.fix)
-    assert saved in lab.sh("cat /etc/network/interfaces; echo END")
+    fix = losses[0].problem.fix
+    assert not is_repair(fix)
+    assert setting in fix
+    assert "/etc/network/interfaces" in fix
 
 
 @pytest.mark.parametrize("name", HARMLESS)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import (
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.model import (
     RunningContainer,
 )
 from blackstart.observe.hoststate.subjects.firewall_engines import is_docker_rule
+from blackstart.observe.hoststate.subjects.firewall_fixes import DOCKER_RULES_ADVICE
 from blackstart.observe.hoststate.subjects.firewall_rules import parse_firewall
 from tests.support.hosts.fake_processes import BRIDGE, Program
 from tests.support.states.host_states import rules, state
@@ -49,13 +49,13 @@ def test_docker_firewall_rule_is_expected_only_while_its_container_runs(rule):
     assert lost_parts(raw(wiki(), rule), raw({})) == []
     assert compare(raw({}), raw(wiki(), rule)).warnings == ()
     (loss,) = compare(raw(wiki(), rule), raw(wiki())).lost
-    assert loss.fix == until_next_boot("systemctl restart docker.service")
+    assert loss.fix == DOCKER_RULES_ADVICE
 
 
 def test_missing_user_firewall_rule_is_a_regression_even_if_it_resembles_a_docker_rule():
     (loss,) = compare(raw(wiki(), LOOPBACK.replace("3000", "3001")), raw({})).lost
     assert loss.part == "firewall"
-    assert "restart docker" not in loss.fix
+    assert DOCKER_RULES_ADVICE not in loss.fix
 
 
 def test_new_user_rule_in_the_raw_table_is_a_warning_even_if_it_resembles_a_docker_rule():

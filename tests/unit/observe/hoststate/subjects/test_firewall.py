@@ -5,7 +5,6 @@ import json
 import pytest
 
 from blackstart.model.firewall.nft import TERSE
-from blackstart.model.results.fixes import until_next_boot
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     FirewallState,
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
 )
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
+from blackstart.observe.hoststate.subjects.firewall_fixes import DOCKER_RULES_ADVICE
 from blackstart.observe.hoststate.subjects.firewall_rules import MOST_ELEMENTS, parse_firewall
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import case, engines, lost, table, warning
@@ -221,7 +221,10 @@ def nat_of(*programs):
         "Docker",
         nat_of("Docker"),
         nat_of(),
-        lost(fix=until_next_boot("systemctl restart docker.service"), external=False),
+        lost(
+            fix=f"keep the firewall from flushing all rules, then {DOCKER_RULES_ADVICE}",
+            external=False,
+        ),
     ),
     case(
         "Tailscale",

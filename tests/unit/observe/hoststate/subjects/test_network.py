@@ -123,11 +123,9 @@ VIA_A, VIA_B = routes("default via a"), routes("default via b")
         "gone",
         routes("a", "b"),
         routes("a"),
-        lost("route b on eth0 is missing", fix="ip route show table all"),
+        lost("route b on eth0 is missing"),
     ),
-    case(
-        "rule", routes("rule a", on=""), routes(), lost("policy rule a is missing", fix="ip rule")
-    ),
+    case("rule", routes("rule a", on=""), routes(), lost("policy rule a is missing")),
     case("ban", routes("blackhole 10.0.0.1", on=""), routes(), warning("10.0.0.1 is missing")),
     case("container's", routes("a", on="veth1"), routes()),
     case("leased gateway", VIA_A, VIA_B | leased(A), warning("has another gateway")),
