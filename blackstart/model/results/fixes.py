@@ -249,7 +249,8 @@ def only_starts(fix: str) -> bool:
 
 def until_next_boot(command: str) -> Fix:
     """Describe a command that restores a service, but leaves the cause of its loss in place."""
-    return Fix.parse(command).as_advice("this helps only until the next boot")
+    fix = Fix.parse(command)
+    return fix.as_advice("this helps only until the next boot") if fix.data.commands else fix
 
 
 def label_of(fix: str) -> str:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
 
-from blackstart.checking.fixes import join_fixes, with_shell_comment
-from blackstart.linux.systemd import quote_units
+from blackstart.checking.fixes import join_fixes
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.races import RACES, RaceTestResult, ToleratedBootDelays
+from blackstart.model.repairs.containers import control_containers
+from blackstart.model.repairs.units import start_units
 from blackstart.model.results import monitor_results
 from blackstart.model.results.applicability import DUE_CHECKS
 from blackstart.model.results.finding import (
@@ -22,7 +22,7 @@ from blackstart.model.results.finding import (
     Severity,
     valid_acceptances,
 )
-from blackstart.model.results.fixes import until_next_boot
+from blackstart.model.results.fixes import Fix, until_next_boot
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
@@ -163,14 +163,14 @@ def _affects_any(item: TrackedFinding, services: Collection[str]) -> bool:
     return not names.isdisjoint(services)
 
 
-def _start_command(item: str) -> str:
-    if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
-        return f"systemctl start {quote_units(item)}"
+def _start_fix(item: str) -> Fix:
     if item.startswith("/"):
-        return with_shell_comment(
-            f"mount {shlex.quote(item)}", "name its source, if it is not in fstab"
+        return Fix.advice(
+            f"the file system at {item} is not mounted; check its entry in /etc/fstab"
         )
-    return with_shell_comment(f"docker start {shlex.quote(item)}", "or use the engine that ran it")
+    if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
+        return start_units(item)
+    return control_containers("start", item).with_note("or use the engine that ran it")
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +201,7 @@ class _EvidenceEvaluator:
             vanished = earlier.results[0].model_copy(
                 update={
                     "problem": f"no longer running, so not known to be fixed: {', '.join(gone)}",
-                    "fix": until_next_boot(join_fixes(map(_start_command, gone))),
+                    "fix": until_next_boot(join_fixes(map(_start_fix, gone))),
                     "items": tuple(gone),
                 }
             )

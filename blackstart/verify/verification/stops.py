@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import glob
-import shlex
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from datetime import date
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
+from blackstart.model.repairs.containers import control_containers
+from blackstart.model.repairs.units import as_user, start_units, unmask_units
 from blackstart.model.results.finding import LEFT_STOPPED, Finding, FindingImpact, Severity
+from blackstart.model.results.fixes import chain
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
@@ -20,7 +22,6 @@ from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.reader import guest_runner
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import as_user
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.previous_boot import read_previous_boot
 from blackstart.verify.verification.stored_states import PreRebootBaseline
@@ -94,15 +95,15 @@ def _start_command(problem: StateRegression, state: HostState) -> str:
     units = state.units.value
     if problem.part == "containers":
         container = (state.containers.value or {}).get(problem.subject)
-        return shlex.join(["docker", "start", container.name]) if container else ""
+        return control_containers("start", container.name) if container else ""
     user, _, name = problem.subject.rpartition("/")
-    start = shlex.join(["systemctl", "start", "--", name])
+    start = start_units(name)
     if user:
-        return as_user(shlex.quote(user), start)
+        return as_user(user, start)
     if units is None or not units.is_installed(name):
         return ""
     if name in units.units and units.units[name].file == "masked":
-        return f"{shlex.join(['systemctl', 'unmask', '--', name])} && {start}"
+        return chain(unmask_units(name), start)
     return start
 
 

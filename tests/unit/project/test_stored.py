@@ -38,6 +38,7 @@ RELEASED_TESTS = {
     "776cf72b": 770,
     "524ef6c2": 771,
     "c12a0586": 819,
+    "bbe1dbf7": 819,
 }
 """The released commits, with the number of tests that each has for its example inventory."""
 OLD_NAMES_IN_SCENARIO = "ignore:.* is deprecated; use :DeprecationWarning:released_scenario"

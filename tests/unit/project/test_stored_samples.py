@@ -13,6 +13,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
+from blackstart.reports.findings import store
 from tests.support.paths import ROOT
 
 SAMPLES = ROOT.parent / "shared/released"
@@ -43,7 +44,19 @@ def test_drills_keep_their_verdicts_and_the_pack_its_signature(sample):
     assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
 
 
+@pytest.mark.parametrize("sample", ["bbe1dbf7"], indirect=True)
+def test_findings_derived_from_sentences_keep_their_ids(sample):
+    stored = store.read(sample / "reports/findings/home.json")
+    rebuilt = store.with_new_runs(store.FindingStore(site="home"), sample / "reports/drills")
+    of_drills = {(item.id, item.problem, item.fix) for item in stored.findings if item.failed_in}
+    assert {(item.id, item.problem, item.fix) for item in rebuilt.findings} == of_drills != set()
+    assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
+
+
+@pytest.mark.parametrize("sample", ["524ef6c2", "c12a0586", "bbe1dbf7"], indirect=True)
 def test_findings_and_host_states_are_read(sample):
+    for name in ("key", "known_hosts"):
+        (sample / name).touch(mode=0o600)
     assert run("inventory", "check", "site.yaml").exit_code == 0
     stored = json.loads((sample / "reports/findings/home.json").read_text())
     listed = run("findings", "list", "--all", "--inventory", "site.yaml").output

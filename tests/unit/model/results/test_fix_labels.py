@@ -23,6 +23,8 @@ REPAIRS = [
     "iptables -I DOCKER-USER -j ACCEPT",
     "nft 'insert rule inet filter input tcp dport 80 accept'",
     "update-grub",
+    "systemctl enable restic-prune.timer",
+    "zypper install nginx",
 ]
 OTHERS = [
     "",
@@ -39,6 +41,8 @@ OTHERS = [
     "on pve1: pvecm expected 1",
     "docker exec db pg_ctl promote",
     "zfs destroy tank/data",
+    "docker volume rm data",
+    "docker system prune",
     "apt-get -s --fix-broken install",
     "chmod +x /opt/app  # if the file is missing, restore it first",
     until_next_boot("systemctl restart docker"),

@@ -361,10 +361,9 @@ def test_nightly_watch_reports_a_broken_inventory_to_the_last_known_notification
 
 
 def test_cause_that_also_blocks_a_schedule_is_sent_once_with_its_whole_fix(site, monkeypatch):
-    lost = finding("units", "nas", problem=f"notes failed: {'log ' * 90}; on nas: restart notes")
-    lines = [
-        f"  blockers: finding 0123abcd: {lost.problem}".replace("; on", " (last read now); on")
-    ]
+    lost = finding("units", "nas", problem=f"notes failed on nas: {'log ' * 90}")
+    lost = lost.model_copy(update={"fix": "on nas: restart notes"})
+    lines = [f"  blockers: finding 0123abcd: {lost.problem} (last read now); inspect: {lost.fix}"]
     monkeypatch.setattr(run, "track_schedules", lambda *_: ((), lines))
     options = WatchOptions(site.file)
     site.findings = [lost]

@@ -25,7 +25,7 @@ from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results import host_comparison
-from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict, worst
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.plugin import known_state
 from blackstart.reports.drill.contents import load_report_contents
@@ -72,6 +72,10 @@ class DrilledHome(Home):
 
     links_answers: bool = True
     crashed: set = field(default_factory=set)
+    drill_format: int = DRILL_FORMAT
+
+    def stored_judgement(self, judgement):
+        return judgement.model_dump(mode="json")
 
     def state(self):
         state = super().state()
@@ -113,7 +117,7 @@ class DrilledHome(Home):
         journal = DrillJournal(directory, Calendar)
         subjects = [subject.model_dump() for subject in subjects_of(inventory)]
         about = {"scenario": scenario, "site": inventory.site, "subjects": subjects}
-        about["inventory"] = str(self.file)
+        about |= {"inventory": str(self.file), "format": self.drill_format}
         journal.write("drill.begin", **about, targets=["nas"], fault=fault, budget_s=300.0)
         record.reread(self.site(inventory))
         states, ran = {"before": self.state()}, set(self.running)
@@ -146,7 +150,7 @@ class DrilledHome(Home):
         )
         journal.write(host_comparison.STEP, hosts=[table.model_dump(mode="json")])
         for judgement in judgements:
-            journal.write("judgement", **judgement.model_dump(mode="json"))
+            journal.write("judgement", **self.stored_judgement(judgement))
         journal.write("drill.end", verdict=worst(judgement.verdict for judgement in judgements))
 
     def status(self):

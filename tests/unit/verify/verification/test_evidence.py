@@ -89,7 +89,11 @@ def test_passing_check_closes_a_finding_only_if_the_affected_services_still_run(
 
 @pytest.mark.parametrize(
     ("item", "fix"),
-    [(A, "systemctl start a.service"), ("/srv", "mount /srv"), ("web", "docker start web")],
+    [
+        (A, "systemctl start a.service"),
+        ("/srv", "/srv is not mounted"),
+        ("web", "docker start web"),
+    ],
 )
 def test_finding_for_a_vanished_service_suggests_the_command_that_starts_it(item, fix):
     before = run(failure(item, claim="first"), failure(claim="second"), state=running(item))

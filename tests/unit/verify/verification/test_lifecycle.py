@@ -239,7 +239,7 @@ def test_finding_of_format_5_is_split_and_keeps_its_id_and_owner(home):
     )
     home.repair(NGINX)
     assert PHOTOS in home.refusal()
-    assert json.loads(file.read_text())["format"] == 6
+    assert json.loads(file.read_text())["format"] == 7
     assert [(own["id"] == FORMER_ID, own["owner"], own["state"]) for own in home.findings()] == [
         (True, "anna", "repaired"),
         (False, "anna", "failing"),

@@ -146,7 +146,7 @@ def test_findings_file_in_format_3_is_migrated_to_store_race_results(home):
     file.parent.mkdir(parents=True)
     file.write_text(json.dumps({"format": 3, "site": "rack"}))
     run_races(home, PHOTOS, survived=(NGINX, PHOTOS))
-    assert (book().format, book().survived["nas"].services) == (6, {REDIS: (NGINX,)})
+    assert (book().format, book().survived["nas"].services) == (7, {REDIS: (NGINX,)})
 
 
 @pytest.mark.parametrize("races", [False, True])
