@@ -7,8 +7,7 @@ import re
 import sys
 from dataclasses import dataclass
 
-from blackstart.model.results.finding import CAME_BACK
-from blackstart.verify.verification.stops import LEFT_STOPPED
+from blackstart.model.results.finding import CAME_BACK, LEFT_STOPPED
 from tests.fixes.case import Check, Group, Loss
 from tests.suites import ROOT
 from tests.support.machines.debian.host import ADDRESS, DebianHost

@@ -30,6 +30,13 @@ def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
         assert suite in settings["testenv:release"]["commands"]
 
 
+def test_release_environment_runs_all_fixes_once() -> None:
+    settings = ConfigParser(interpolation=None)
+    settings.read(ROOT / "tox.ini")
+    assert settings["testenv:release"]["commands"].count("{[parallel]fixes}\n") == 1
+    assert not suites.is_integration("tests/fixes")
+
+
 def test_files_with_special_scheduling_exist() -> None:
     assert [name for name in LONG if not (ROOT / name).is_file()] == []
 

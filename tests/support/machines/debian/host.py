@@ -62,7 +62,7 @@ class DebianHost:
         self.home = directory / "home"
         self.home.mkdir()
         (directory / "disk").mkdir()
-        self._cgroup = cgroup
+        self.cgroup = cgroup
         self._boots = 0
         self._nspawn: subprocess.Popen[bytes] | None = None
         self._environment = {
@@ -151,7 +151,7 @@ class DebianHost:
         return "nsenter", f"--target={pid}", "--mount", "--net", "--pid", "--uts", "--ipc"
 
     def _init_pid(self) -> str | None:
-        processes = self._cgroup / f"{self._boots}/payload/init.scope/cgroup.procs"
+        processes = self.cgroup / f"{self._boots}/payload/init.scope/cgroup.procs"
         try:
             return processes.read_text().split()[0]
         except (OSError, IndexError):

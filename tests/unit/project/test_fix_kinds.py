@@ -1,0 +1,45 @@
+"""Each kind of fix has the proof that it claims."""
+
+from collections import Counter
+from importlib import import_module
+from pkgutil import walk_packages
+
+import pytest
+
+from blackstart.model import repairs
+from blackstart.model.repairs.kind import FixKind, Proof
+from tests.fixes.tables import all_groups
+from tests.support.paths import ROOT
+
+
+def declared_kinds():
+    """Return each module-level kind once, even if another module imports it."""
+    modules = walk_packages(repairs.__path__, f"{repairs.__name__}.")
+    values = (value for module in modules for value in vars(import_module(module.name)).values())
+    return list({id(value): value for value in values if isinstance(value, FixKind)}.values())
+
+
+KINDS = declared_kinds()
+GROUPS = all_groups()
+CASES = [case for group in GROUPS for case in group.cases]
+
+
+@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
+def test_kind_has_its_proof(kind):
+    has_case = any(kind in case.kinds for case in CASES)
+    assert has_case or kind.proof is not Proof.CASE, "add a case to tests/fixes/tables"
+    assert kind.source or kind.proof is not Proof.VENDOR_SOURCE, "name the vendor's source file"
+
+
+@pytest.mark.parametrize("entries", [KINDS, GROUPS, CASES], ids=["kinds", "groups", "cases"])
+def test_names_are_unique(entries):
+    counts = Counter(entry.name for entry in entries)
+    assert [name for name, count in counts.items() if count > 1] == []
+
+
+def test_every_kind_is_a_constant_in_the_repairs_package():
+    """A kind that is created elsewhere would escape the tests above."""
+    directories = ("blackstart", "checks", "scenarios")
+    files = {file.resolve() for name in directories for file in (ROOT / name).rglob("*.py")}
+    calls = {file: count for file in files if (count := file.read_text().count("FixKind("))}
+    assert sum(calls.values()) == len(KINDS), calls
