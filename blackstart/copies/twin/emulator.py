@@ -174,7 +174,7 @@ def _fetch(report: Callable[[str], None], architecture: str = X86, need: str = "
     """
     name, packages = PACKAGES[architecture]
     missing = f"a twin needs {need or f'qemu-system-{architecture}'}"
-    remedy = f"install it (Debian, Ubuntu: sudo apt install {' '.join(packages)})"
+    remedy = f"on Debian and Ubuntu, install {' and '.join(packages)}"
     if platform.machine() != X86:
         raise Unproven(f"{missing}; {remedy}")
     try:

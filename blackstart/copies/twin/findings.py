@@ -23,6 +23,7 @@ from blackstart.copies.twin.loss import (
 from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import describe_consequences
 from blackstart.observe.hoststate.changes import join_first_names
@@ -134,7 +135,7 @@ def findings(trial: TwinBootTest, command: str) -> Iterator[Finding]:
 def _failure(report: TwinFindingFactory, loss: TwinRegression, command: str) -> Finding:
     trial = report.trial
     if loss.fix:
-        fix = f"on {trial.name}: {loss.fix}"
+        fix: str = Fix.parse(loss.fix).on(trial.name)
     elif trial.logged_in:
         fix = f"try a fix in the twin: {command} --shell"
     else:

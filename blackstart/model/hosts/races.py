@@ -10,6 +10,7 @@ from enum import StrEnum
 
 from pydantic import AwareDatetime, Field
 
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.values.observed import Record
 
 NETWORK, NAMES = "the network", "name resolution"
@@ -61,7 +62,7 @@ class StartupRace(Record):
         return f"{text}; in the last real boot, {self.provider} was ready {margin} it"
 
 
-class ConfirmedStartupRace(Record):
+class ConfirmedStartupRace(RecordWithFix):
     """A race that a twin has lost. ``outcome`` says whether the ``fix`` helped there."""
 
     race: StartupRace
@@ -117,7 +118,7 @@ class ToleratedBootDelays(Record):
     services: dict[str, tuple[str, ...]]
 
 
-class StartupRaceDiagnosis(Record):
+class StartupRaceDiagnosis(RecordWithFix):
     """The explanation of a loss in a real boot, and the command that repairs and prevents it."""
 
     text: str

@@ -24,22 +24,24 @@ _INFRASTRUCTURE = re.compile(
     r"|wpa_supplicant|resolvconf|openvswitch|keepalived|frr|bird6?|wg-quick|openvpn|strongswan"
     r"|ipsec|tailscaled|zerotier|netbird|nebula|tinc|autofs|zfs-mount|zfs-import|rc-local)[-@.]"
 )
-_SETUP_COMMAND = re.compile(
-    r"""(?:^|[\s/;&|("'=])(?:ip|ip6?tables(?:-\w+)*|ebtables|nft|ipset|ufw|firewall-cmd|tc|route"""
-    r"|ifconfig|ifup|ifdown|ifreload|brctl|ethtool|nmcli|networkctl|netplan|dhclient|wg|wg-quick"
-    r"|openvpn|sysctl|u?mount(?:\.\w+)?|swapon|cryptsetup|mergerfs|sshfs|bindfs|zpool import)"
-    r"(?=\s|$)|/proc/sys/|firewall"
+SETUP_COMMAND = (
+    """(^|[ \t/;&|("'=])(ip|ip6?tables[a-z-]*|ebtables|nft|ipset|ufw|tc|route|ifconfig|ifup"""
+    r"|ifdown|ifreload|brctl|ethtool|nmcli|networkctl|netplan|dhclient|wg|wg-quick|openvpn|sysctl"
+    r"|u?mount(\.[a-z0-9]+)?|swapon|cryptsetup|mergerfs|sshfs|bindfs|zpool import)"
+    r"""( +[^ =]|["']?$)|/proc/sys/|firewall"""
 )
+"""Matches a command that changes the network, a firewall, sysctls or mounts, also in grep -E."""
 _SETUP_TARGET = re.compile(r"(network(-pre|-online)?|(local|remote)-fs(-pre)?|sysinit)\.target")
 _LOGIN = re.compile(
     r"(sshd?|dropbear|tinysshd?|sslh|autossh|cloudflared|teleport|knockd|fwknop|sssd|nslcd|winbind"
-    r"|dbus|systemd-(logind|user-sessions|homed)|(serial-|console-)?getty)[-@.]"
+    r"|dbus|user(?=@)|systemd-(logind|user-sessions|homed)|(serial-|console-)?getty)[-@.]"
 )
 
 
 def sets_up_host(commands: Iterable[str], before: Iterable[str]) -> bool:
     """Return whether a unit's commands or ``Before=`` show that it is not an ordinary service."""
-    return any(map(_SETUP_COMMAND.search, commands)) or any(map(_SETUP_TARGET.fullmatch, before))
+    has_setup_command = any(re.search(SETUP_COMMAND, command) for command in commands)
+    return has_setup_command or any(map(_SETUP_TARGET.fullmatch, before))
 
 
 def is_ordinary(unit: str, commands: Iterable[str] = (), before: Iterable[str] = ()) -> bool:
@@ -110,6 +112,11 @@ def disable_units(*units: str, now: bool = False) -> Fix:
 def enable_linger(user: str) -> Fix:
     """Return the fix that starts a user's service manager at boot."""
     return ENABLE_LINGER.fix(f"loginctl enable-linger {quote(user)}")
+
+
+def start_user_manager(user: str) -> Fix:
+    """Return the fix that starts a user's service manager, and waits until that is ready."""
+    return CONTROL_SERVICE.fix(f"systemctl start user@$(id -u {quote(user)})")
 
 
 def as_user(user: str, fix: Fix) -> Fix:

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from blackstart.model.network.address_map import address_map
+from blackstart.model.repairs.containers import control_containers
+from blackstart.model.results.fixes import Fix
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression, join_first_names
 from blackstart.observe.hoststate.fault_window import FaultWindow
@@ -130,11 +132,8 @@ class HostStateChangesBuilder:
         if text := join_first_names(names):
             self.notes.append(f"{what}: {text}")
 
-    def container_command(self, owner: str, verb: str) -> str:
-        """Return an engine's command for ``container KEY``, such as ``docker restart``.
-
-        A pod has none for ``stop``, because the kubelet would start it again.
-        """
+    def container_command(self, owner: str, verb: str) -> Fix:
+        """Return an engine's command for ``container KEY``: ``restart``, or one that only reads."""
         key = owner.removeprefix("container ")
         known = (self.after.engines.value or {}).get(key) or (self.before.engines.value or {}).get(
             key
@@ -142,13 +141,17 @@ class HostStateChangesBuilder:
         engine, name = (known.engine, known.name) if known else ("docker", key)
         for cluster in (self.after.kubernetes.value, self.before.kubernetes.value):
             if cluster and (known is None or engine == ENGINE) and cluster.log_command(key):
-                if verb.startswith("logs"):
-                    return cluster.log_command(key)
-                return "" if verb == "stop" else cluster.restart_command(key)
-        command = f"{engine} {verb} {shlex.quote(name)}"
+                return (
+                    cluster.restart_command(key) if verb == "restart" else cluster.log_command(key)
+                )
+        if verb == "restart":
+            fix = control_containers(verb, name, engine=engine)
+        else:
+            fix = Fix.advice("", f"{engine} {verb} {shlex.quote(name)}")
         if known and known.user:  # root's Podman does not see a rootless container
-            return shlex.join(["runuser", "-l", "-s", "/bin/sh", known.user, "-c", command])
-        return command
+            login = ["runuser", "-l", "-s", "/bin/sh", known.user, "-c"]
+            return fix.wrapped(lambda line: shlex.join([*login, line]))
+        return fix
 
     def is_user_unit(self, owner: str) -> bool:
         """Return whether a service belongs to a user's systemd, and not to that of the system."""
@@ -156,14 +159,15 @@ class HostStateChangesBuilder:
         has_users = any(name.startswith("user@") for name in units)
         return has_users and owner.endswith(".service") and owner not in units
 
-    def log_command(self, owner: str) -> str:
+    def log_command(self, owner: str) -> Fix:
         """Return the command that shows the log of a unit or container."""
         if owner.startswith("container "):
             return self.container_command(owner, "logs --tail 50")
         if self.is_user_unit(owner):
-            return f"journalctl -n 50 {shlex.quote(f'_SYSTEMD_USER_UNIT={owner}')}"
+            return Fix.advice("", f"journalctl -n 50 {shlex.quote(f'_SYSTEMD_USER_UNIT={owner}')}")
         is_unit = owner.endswith(".service") and owner != ANY_CONTAINER
-        return f"journalctl -b -n 50 -u {shlex.quote(owner)}" if is_unit else "ss -lntup"
+        command = f"journalctl -b -n 50 -u {shlex.quote(owner)}" if is_unit else "ss -lntup"
+        return Fix.advice("", command)
 
 
 def display_name(owner: str) -> str:

@@ -13,14 +13,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.linux.systemd import quote_units
+from blackstart.model.repairs.containers import control_containers, set_restart_policy
+from blackstart.model.repairs.drop_ins import free_bind
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind
-from blackstart.model.repairs.units import restart_units
+from blackstart.model.repairs.units import disable_units, is_needed_for_login
 from blackstart.model.results.finding import Finding, FindingOrigin, Severity
 from blackstart.model.results.fixes import (
-    RETRY_SETTINGS,
-    add_drop_in_command,
-    append_lines_command,
+    Fix,
     chain,
     is_repair,
     only_starts,
@@ -35,9 +34,14 @@ from blackstart.observe.hoststate.assessment import (
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line, read_logs
-from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort, SystemdUnit
+from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
+from blackstart.observe.hoststate.service_fixes import (
+    is_ordinary_in,
+    restart_fix,
+    retry_fix,
+    system_units,
+)
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.subjects.ports import owner_of_port, sockets_at
 
@@ -63,7 +67,7 @@ def failed_checks_of(host: str, findings: Iterable[Finding]) -> tuple[FailedChec
         FailedCheck(
             name=finding.check,
             problem=finding.problem,
-            fix=finding.fix,
+            fix=Fix.parse(finding.fix),
             items=tuple(sorted(finding.affected)),
         )
         for finding in findings
@@ -94,67 +98,69 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
         loss = replace(loss, problem=problem)
     if problem.inner or not _is_restartable(owner, result):
         return loss
-    rules = (_port_conflict, _missing_directory, _late_address, _moved_container)
-    found = [diagnosis for rule in rules for diagnosis in rule(loss, result)][:1]
-    if found and not found[0].fix and is_repair(problem.fix):
-        problem = problem.model_copy(update={"fix": f"free that port, then: {problem.fix}"})
-    has_repair = is_repair(problem.fix)
-    found += _failed_checks(loss, result, is_explained=has_repair or any(fix for _, fix in found))
-    fix, changes = problem.fix, [change for _, change in found if change]
+    rules = (_port_conflict, _late_address, _moved_container)
+    diagnoses = [diagnosis for rule in rules for diagnosis in rule(loss, result)][:1]
+    fix = problem.fix
+    if diagnoses and not diagnoses[0].fix and is_repair(fix):
+        fix = Fix.parse(fix).as_advice("free that port, then")
+    is_explained = is_repair(fix) or any(change for _, change in diagnoses)
+    checks = _predicting_checks(loss, result)
+    diagnoses += (_diagnosis_of(check, is_explained=is_explained) for check in checks)
+    changes = [change for _, change in diagnoses if change]
     if changes and all(map(is_repair, changes)):
-        fix = chain(*changes, fix if has_repair else _restart_command(owner, result))
+        start = fix if is_repair(fix) else restart_fix(owner, result.before, result.after)
+        fix = chain(*changes, start)
     elif changes:  # a part of the repair is left to the owner
         fix = next(change for change in changes if not is_repair(change))
+    elif not is_repair(fix):
+        fix = _volatile_directory_advice(loss, result) or fix
     if is_repair(fix):
+        fix = chain(fix, *_restart_dependents(loss, result))
         # Without its chains, Docker cannot publish a container's ports.
         is_flushed = any(other.key == "firewall/Docker" for other in result.changes.lost)
-        first = (
-            restart_units("docker.service") if is_flushed and problem.part == "containers" else ""
-        )
-        fix = chain(first, fix, *_restart_dependents(loss, result))
-    explanation = "; ".join([loss.explanation, *(cause for cause, _ in found)])
-    return replace(loss, problem=problem.model_copy(update={"fix": fix}), explanation=explanation)
-
-
-def _units(state: HostState) -> dict[str, SystemdUnit]:
-    return state.units.value.units if state.units.value else {}
+        if is_flushed and problem.part == "containers":
+            fix = fix.as_advice("once Docker has its firewall rules again")
+    return replace(
+        loss,
+        problem=problem.model_copy(update={"fix": fix}),
+        explanation="; ".join([loss.explanation, *(cause for cause, _ in diagnoses)]),
+        predicted_by=tuple(check.name for check in checks),
+    )
 
 
 def _is_restartable(owner: str, result: RecoveryAssessment) -> bool:
-    return owner.startswith("container ") or owner in _units(result.before)
-
-
-def _restart_command(owner: str, result: RecoveryAssessment) -> str:
-    if owner.startswith("container "):
-        return HostStateChangesBuilder(result.before, result.after).container_command(
-            owner, "restart"
-        )
-    return f"systemctl restart {quote_units(owner)}"
+    return owner.startswith("container ") or owner in system_units(result.before)
 
 
 def _restart_dependents(loss: CauseWithRegressions, result: RecoveryAssessment) -> Iterator[str]:
     """Yield the commands for the services that do not return by themselves after a repair."""
     for other in loss.consequences:
         if other.part == "units" and other.subject:
-            yield other.fix if is_repair(other.fix) else _restart_command(other.subject, result)
-
-
-def _failed_checks(
-    loss: CauseWithRegressions, result: RecoveryAssessment, *, is_explained: bool
-) -> Iterator[_ServiceFailureDiagnosis]:
-    """Find the checks that named the service. A fix that saves its live state comes too late."""
-    names = {loss.problem.subject, *services_of([loss.problem], result.before)}
-    for check in result.before.failed_checks:
-        if loss.problem.part not in _PREDICTABLE or names.isdisjoint(check.items):
-            continue
-        cause = f"the check {check.name} had failed"
-        if is_explained:
-            yield _ServiceFailureDiagnosis(cause)
-        else:
-            is_obsolete = re.search(r"/proc/|cp (-\w+ )?/run/|wg showconf|[ -]save\b", check.fix)
-            yield _ServiceFailureDiagnosis(
-                f"{cause}: {check.problem}", "" if is_obsolete else check.fix
+            yield (
+                other.fix
+                if is_repair(other.fix)
+                else restart_fix(other.subject, result.before, result.after)
             )
+
+
+def _predicting_checks(loss: CauseWithRegressions, result: RecoveryAssessment) -> list[FailedCheck]:
+    """Return the checks that had failed for the lost service."""
+    if loss.problem.part not in _PREDICTABLE:
+        return []
+    names = {loss.problem.subject, *services_of([loss.problem], result.before)}
+    return [check for check in result.before.failed_checks if names.intersection(check.items)]
+
+
+def _diagnosis_of(check: FailedCheck, *, is_explained: bool) -> _ServiceFailureDiagnosis:
+    """Repeat a check's fix, unless it saves a state that is gone by now.
+
+    A fix without data was stored by an earlier version, and may have been withdrawn.
+    """
+    cause = f"the check {check.name} had failed"
+    if is_explained:
+        return _ServiceFailureDiagnosis(cause)
+    is_usable = isinstance(check.fix, Fix) and not check.fix.data.saves_live_state
+    return _ServiceFailureDiagnosis(f"{cause}: {check.problem}", check.fix if is_usable else "")
 
 
 def _holder_of(port: str, listener: ListeningPort, state: HostState) -> str:
@@ -174,7 +180,7 @@ def _port_conflict(
         if _holder_of(port, old[port], before) != owner or rival in ("", owner, ANY_CONTAINER):
             continue
         is_logged = any(re.search("in use|already allocated", line) for line in loss.log)
-        was_running = rival in _units(before) and _units(before)[rival].is_up
+        was_running = rival in system_units(before) and system_units(before)[rival].is_up
         if is_logged or not was_running:  # two services can share a port on different addresses
             yield _ServiceFailureDiagnosis(
                 f"{rival} has taken port {port}", _free_port_command(rival, result)
@@ -184,39 +190,56 @@ def _port_conflict(
 def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
     """Return the command that stops a rival for good, unless that also ran before the boot."""
     if rival == _RESOLVED:  # /etc/resolv.conf may be a link into its directory, so it must run
-        directory = "/etc/systemd/resolved.conf.d"
-        setting = append_lines_command(f"{directory}/stub.conf", "[Resolve]", "DNSStubListener=no")
-        return chain(f"mkdir -p {directory}", setting, _restart_command(rival, result))
+        return Fix.advice(
+            "give systemd-resolved DNSStubListener=no in /etc/systemd/resolved.conf.d, once "
+            "/etc/resolv.conf names another server than 127.0.0.53"
+        )
     key = rival.removeprefix("container ")
     if container := (result.after.containers.value or {}).get(key):
-        name = shlex.quote(container.name)
-        has_run = key in (result.before.engines.value or {})
-        return "" if has_run else f"docker update --restart no {name} && docker stop {name}"
-    was, now = _units(result.before).get(rival), _units(result.after).get(rival)
-    if now is None or now.file != "enabled" or (was is not None and was.is_up):
+        if key in (result.before.engines.value or {}):
+            return ""
+        name = container.name
+        return chain(set_restart_policy(name, policy="no"), control_containers("stop", name))
+    return _disable_rival(rival, result)
+
+
+def _disable_rival(rival: str, result: RecoveryAssessment) -> str:
+    """Return the fix that disables a unit with its triggers, if nothing else needs them."""
+    old, new = system_units(result.before), system_units(result.after)
+    if rival not in new or new[rival].file != "enabled":
         return ""
-    triggers = [name for name, unit in _units(result.after).items() if rival in unit.triggers]
-    is_pulled_in = not all(name.endswith(".target") for name in now.wanted_by)
-    units = quote_units(rival, *triggers, *(name for name in now.triggers if "@" not in name))
-    return f"systemctl {'mask' if is_pulled_in and not now.local else 'disable'} --now {units}"
+    names = [rival, *(name for name, unit in new.items() if rival in unit.triggers)]
+    names += (name for name in new[rival].triggers if "@" not in name)
+    if any(name in old and old[name].is_up for name in names):
+        return ""
+    is_pulled_in = not all(
+        name.endswith(".target") or name in names for name in new[rival].wanted_by
+    )
+    is_essential = any(
+        is_needed_for_login(name) or not is_ordinary_in(name, result.before, result.after)
+        for name in names
+    )
+    if is_pulled_in or is_essential:
+        return Fix.advice(f"give {rival} another port, or disable it if no unit or login needs it")
+    return disable_units(*names, now=True)
 
 
-def _missing_directory(
-    loss: CauseWithRegressions, result: RecoveryAssessment
-) -> Iterator[_ServiceFailureDiagnosis]:
-    """Find a directory below /run or /var/log in which a service could not create a file."""
+def _volatile_directory_advice(loss: CauseWithRegressions, result: RecoveryAssessment) -> str:
+    """Point to the directory of a missing file below /run or /var/log.
+
+    The error does not show that the directory is missing, and it may belong to another service.
+    """
     unit, behaviour = loss.problem.subject, result.before.behaviour.value
     service = behaviour.services.get(unit) if behaviour else None
     line = best_line(loss.log)
     path = _VOLATILE_FILE.search(line) if re.search("No such file|nonexistent", line) else None
     if service is None or path is None or ".." in path[0] or line.startswith("systemd: "):
-        return
-    users = {user for program in service.processes.values() for user in program.accounts} - {"root"}
-    if len(users) < 2 and (_CREATES_FILE.search(line) or path[0] in service.listeners):
-        file = f"/etc/tmpfiles.d/{unit.removesuffix('.service')}-local.conf"
-        entry = append_lines_command(file, f"d {path[1]} 0755 {min(users, default='root')} -")
-        fix = chain(entry, f"systemd-tmpfiles --create {shlex.quote(file)}")
-        yield _ServiceFailureDiagnosis(f"nothing creates {path[1]} at boot", fix)
+        return ""
+    if not (_CREATES_FILE.search(line) or path[0] in service.listeners):
+        return ""
+    setting = "RuntimeDirectory=" if path[1].startswith("/run/") else "LogsDirectory="
+    note = f"only if it is missing, and belongs to {unit} alone, create it with {setting}"
+    return Fix.advice(note, f"ls -ld {shlex.quote(path[1])}")
 
 
 def _moved_container(
@@ -257,10 +280,7 @@ def _late_address(
             yield _ServiceFailureDiagnosis(cause, allow_nonlocal_bind())
         elif problem.subject.endswith(".service"):
             yield _ServiceFailureDiagnosis(
-                cause, add_drop_in_command(problem.subject, "retry", *RETRY_SETTINGS)
+                cause, retry_fix(problem.subject, result.before, result.after)
             )
         elif problem.subject.endswith(".socket"):
-            settings = "[Socket]", "FreeBind=yes"
-            yield _ServiceFailureDiagnosis(
-                cause, add_drop_in_command(problem.subject, "bind", *settings)
-            )
+            yield _ServiceFailureDiagnosis(cause, free_bind(problem.subject))

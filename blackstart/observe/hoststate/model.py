@@ -122,6 +122,7 @@ class SystemdUnit(Record):
     since it last stopped, if it has run in this boot, and a ``queued`` unit has a pending job.
     A failed unit has a ``result``, and ``attempt_s`` is the time since its last start began.
     A waiting timer fires in ``next_s``. ``quadlet`` is the file from which Podman generates it.
+    ``restart`` is a service's ``Restart=``.
     """
 
     active: str
@@ -145,6 +146,7 @@ class SystemdUnit(Record):
     attempt_s: int | None = None
     next_s: int | None = None
     quadlet: str = ""
+    restart: str = ""
 
     @property
     def is_up(self) -> bool:
@@ -158,7 +160,8 @@ class SystemdState(Record):
     ``state`` is the output of ``systemctl is-system-running``, and ``started`` distinguishes boots.
     ``units`` are the loaded units, and ``installed`` the names of all unit files. The conditions of
     some cannot hold again: they run in the ``first_boot_only``, or are ``stamped`` by a file.
-    ``packages`` has the Debian package of each unit's file.
+    ``packages`` has the Debian package of each unit's file. The commands or the ordering of the
+    ``setup_units`` show that they set up the network, a firewall, sysctls or mounts.
     """
 
     state: str
@@ -169,6 +172,7 @@ class SystemdState(Record):
     first_boot_only: tuple[str, ...] = ()
     stamped: tuple[str, ...] = ()
     packages: dict[str, str] = {}
+    setup_units: tuple[str, ...] = ()
 
     @property
     def triggers(self) -> dict[str, str]:
@@ -249,7 +253,7 @@ class RunningContainer(Record):
         health: The status of a Podman container's health check, if it has one.
         user: The user who runs a rootless Podman container.
         restart: Its restart policy, or ``remove`` if it is removed when it stops.
-        compose_edit: The command that gives it a restart policy in its Compose file.
+        compose_edit: Unused; states of version 0.6.0 have a command here.
         id: The start of its id.
     """
 
@@ -528,14 +532,15 @@ class ScheduledJobFiles(Record):
     """The files that a job of a timer, socket, path unit or crontab needs.
 
     ``unread`` ones are on a network mount or a sleeping disk. ``digest`` identifies the paths that
-    its commands name. ``obstacles`` has the fix for each other reason why the job cannot start; it
-    is ``None`` in a state that an earlier version stored.
+    its commands name. ``obstacles`` has the advice for each other reason why the job cannot start;
+    early formats have ``None``. Without ``has_advice``, its values are withdrawn commands.
     """
 
     present: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
     unread: tuple[str, ...] = ()
     obstacles: dict[str, str] | None = None
+    has_advice: bool = False
     digest: str = ""
 
 

@@ -11,6 +11,7 @@ from enum import Enum, Flag, auto
 from typing import Any
 
 from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     NOT_READ,
@@ -135,12 +136,6 @@ def seconds_since(now: int, timestamp: str) -> int | None:
     return now - int(datetime.fromisoformat(match[0]).replace(tzinfo=UTC).timestamp())
 
 
-def status_command(unit: str) -> str:
+def status_command(unit: str) -> Fix:
     """Return the command that shows a unit's state and its latest log lines."""
-    return f"systemctl status -- {shlex.quote(unit)}"
-
-
-def as_user(user: str, fix: str) -> str:
-    """Make a command act on a user's units. ``systemctl -M`` needs a D-Bus that servers lack."""
-    own = "export XDG_RUNTIME_DIR=/run/user/$UID; " + fix.replace("systemctl", "systemctl --user")
-    return f"runuser -u {user} -- bash -c {shlex.quote(own)}" if fix else ""
+    return Fix.advice("", f"systemctl status -- {shlex.quote(unit)}")

@@ -12,6 +12,7 @@ from blackstart.copies.twin.coverage import assess_modified_twin, coverage_docum
 from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.model.results.finding import Finding
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import join_first_names
 
@@ -33,7 +34,7 @@ def findings(trial: TwinChangeTrial, command: str) -> Iterator[Finding]:
 
 def _fix(loss: TwinRegression, trial: TwinChangeTrial, command: str) -> str:
     if loss.fix:
-        return f"add to the change: {loss.fix}"
+        return Fix.parse(loss.fix).as_advice("add to the change")
     if trial.last.logged_in:
         return f"do not apply the change yet; examine the changed twin: {command} --shell"
     return f"do not apply the change to {trial.name}; correct it, then: {command}"

@@ -143,7 +143,7 @@ def _remedy() -> str:
         ("user.max_user_namespaces", "1000", "0"),
     ):
         if _read(f"/proc/sys/{name.replace('.', '/')}").strip() == forbidden:
-            return f"allow user namespaces with `sudo sysctl {name}={allowed}`"
+            return f"allow user namespaces with the kernel parameter {name}={allowed}"
     return "run it on Linux 5.12 or later with user namespaces and overlayfs"
 
 

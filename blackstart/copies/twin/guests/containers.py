@@ -20,6 +20,7 @@ from blackstart.copies.twin.states import TWIN_PARTS
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import DriverError
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.readers import GuestStateReader
@@ -87,7 +88,7 @@ class LiveContainer:
             loss,
             subject=f"{self.name}/{loss.subject}",
             text=f"in the container {self.name}, {loss.text}",
-            fix=loss.fix and f"in the container {self.name}: {loss.fix}",
+            fix=loss.fix and Fix.parse(loss.fix).as_advice(f"in the container {self.name}"),
         )
 
 

@@ -22,6 +22,8 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import DriverError
+from blackstart.model.repairs.guests import GuestCommands
+from blackstart.model.results.fixes import Fix
 
 STEP_S = 660
 _SH = sections.ShellScriptFile(__file__)
@@ -149,7 +151,7 @@ class NestedVmStartTracker:
             GUESTS,
             vm.id,
             f"the virtual machine {vm.label} does not start",
-            fix=f"{shlex.join([*inspect, vm.id])}  # repair this while the guest still runs",
+            fix=Fix.advice("repair this while the guest still runs", shlex.join([*inspect, vm.id])),
             final=True,
             cause=clean(cause),
             lack=lack,
@@ -158,6 +160,4 @@ class NestedVmStartTracker:
 
 def autostart_command(vm: RunningVm) -> str:
     """Return the command that makes a machine start at boot."""
-    if vm.manager == "proxmox":
-        return f"qm set {vm.id} --onboot 1"
-    return shlex.join([*libvirt.VIRSH, "autostart", vm.id])
+    return GuestCommands(vm.manager, vm.id).enable_autostart()

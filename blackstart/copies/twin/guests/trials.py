@@ -28,6 +28,7 @@ from blackstart.copies.twin.trial import (
 )
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.errors import DriverError, Unproven
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.pace import paced
 
@@ -63,7 +64,9 @@ def boot_guests(node: TwinBootTest) -> Iterator[TwinRegression]:
 
 def _as_loss_of_node(vm: RunningVm, loss: TwinRegression) -> TwinRegression:
     """Report a guest's loss under the node, so that one name accepts all of a guest's lacks."""
-    fix = f"in {vm.label}: {loss.fix}" if loss.fix else f"repair {vm.label} while it still runs"
+    fix = f"repair {vm.label} while it still runs"
+    if loss.fix:
+        fix = Fix.parse(loss.fix).as_advice(f"in {vm.label}")
     return replace(
         loss,
         check=RESEMBLES if loss.check == RESEMBLES else GUESTS,

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from blackstart.model.outages.boot_graph import reachable_parts
+from blackstart.model.results.fixes import Fix
 
 DELAY_S = 45
 """How long providers stay held after everything that does not wait for them has started."""
@@ -35,11 +36,11 @@ class DelayableDependency:
     """Something that can be held back.
 
     Attributes:
-        ready_test: A shell command that succeeds once it is usable, if systemd does not know that.
+        is_silent: Whether it counts as started before it is usable, so that ``After=`` is too weak.
     """
 
     kind: DependencyProviderKind
-    ready_test: str = ""
+    is_silent: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +52,7 @@ class ServiceDependencyGraph:
         after: What each unit, container or provider directly waits for.
         managers: The system unit that starts each container, and each unit of a user.
         containers: Docker's name for each container.
-        addresses: The address of the LAN that a consumer binds.
+        setup_units: The units that set up the network, a firewall, sysctls or mounts.
         oneshots: The units that run to completion.
         gaps: What cannot be tested in a twin.
         helpers: The one-shot units of packages, such as Debian's empty postgresql.service.
@@ -65,7 +66,7 @@ class ServiceDependencyGraph:
     after: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     managers: Mapping[str, str] = field(default_factory=dict)
     containers: Mapping[str, str] = field(default_factory=dict)
-    addresses: Mapping[str, str] = field(default_factory=dict)
+    setup_units: frozenset[str] = frozenset()
     oneshots: frozenset[str] = frozenset()
     gaps: tuple[str, ...] = ()
     helpers: frozenset[str] = frozenset()
@@ -105,7 +106,7 @@ class ServiceDependencyGraph:
 class StartupRaceFix:
     """A shell command that should end a race. It creates ``files`` and adds ``orderings``."""
 
-    command: str
+    command: Fix
     files: tuple[str, ...]
     orderings: tuple[Pair, ...] = ()
 

@@ -75,7 +75,7 @@ def _confirmed(
     )
     fix = f"make {case.consumer} retry until {case.provider} is available"
     if case.fix is not None:
-        fix, outcome = f"on {host}: {case.fix.command}", "the fix could not be tested"
+        fix, outcome = case.fix.command.on(host), "the fix could not be tested"
         if case.is_fixed:
             outcome = "with the fix, the twin recovered from the same delay"
         if any(unit in ENGINES for unit, _ in case.fix.orderings):

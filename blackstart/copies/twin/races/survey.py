@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from blackstart.copies.twin.races.fixes import ONLINE, address_test, waiting_unit
+from blackstart.copies.twin.races.fixes import ONLINE
 from blackstart.copies.twin.races.model import (
     DelayableDependency,
     DependencyProviderKind,
@@ -18,12 +18,13 @@ from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import is_remote as is_remote_type
-from blackstart.model.hosts.races import NETWORK, DependencyKind, ObservedDependency
+from blackstart.model.hosts.races import NETWORK, ObservedDependency
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
+from blackstart.observe.hoststate.service_fixes import is_ordinary_in
 from blackstart.observe.hoststate.startup import dependencies
 from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
@@ -88,7 +89,7 @@ class StartupRaceHostFacts:
         )
         kinds = {name: kind for name, kind in kinds.items() if not _SYSTEM.fullmatch(name)}
         providers = {
-            name: DelayableDependency(kind, self._ready_test(name, kind))
+            name: DelayableDependency(kind, self._is_silent(name, kind))
             for name, kind in sorted(kinds.items())
             if self._can_hold(name)
         }
@@ -102,9 +103,7 @@ class StartupRaceHostFacts:
             after=self.ordering.after,
             managers=self._managers,
             containers=self._containers,
-            addresses={
-                use.consumer: use.detail for use in self._observed if use.provider == NETWORK
-            },
+            setup_units=frozenset(name for name in units if not is_ordinary_in(name, self.state)),
             oneshots=oneshots,
             gaps=(*self._gaps(unheld), *self._weak_orderings(uses, providers)),
             helpers=frozenset(name for name in oneshots if not units[name].local),
@@ -217,45 +216,19 @@ class StartupRaceHostFacts:
         # Whether these targets wait for the link depends on the network manager.
         yield from (("network.target", NETWORK), (ONLINE, NETWORK))
         yield from self._managers.items()
-        yield from ((waiting_unit(name), name) for name in providers)
+        yield from ((_waiting_unit(name), name) for name in providers)
 
     def _listeners(self, name: str) -> list[str]:
-        """Return a provider's ports and Unix sockets, first those that its consumers use."""
+        """Return a provider's ports and Unix sockets."""
         listeners = self._services[name].listeners if name in self._services else {}
-        used = {
-            re.sub(r"^port (\d+)", r"\1/tcp", use.detail)
-            for use in self._observed
-            if use.provider == name and use.use is DependencyKind.CONNECTION
-        }
-        plain = (key for key in listeners if re.fullmatch(r"\d+/(tcp|udp)|/[\w./-]+", key))
-        return sorted(plain, key=lambda key: (key not in used, key[0] == "/", len(key), key))
+        return [key for key in listeners if re.fullmatch(r"\d+/(tcp|udp)|/[\w./-]+", key)]
 
-    def _addresses(self, name: str) -> list[str]:
-        creators = dependencies.address_providers(self.state)
-        return [address for address, creator in creators.items() if creator == name]
-
-    def _ready_test(self, name: str, kind: DependencyProviderKind) -> str:
-        if kind is DependencyProviderKind.NETWORK and any(
-            "." in own for own in self.state.uplink_addresses
-        ):
-            return "ip route show default | grep -qv linkdown"
+    def _is_silent(self, name: str, kind: DependencyProviderKind) -> bool:
         unit_type = self._units[name].type if name in self._units else ""
-        if (
-            kind in (DependencyProviderKind.NETWORK, DependencyProviderKind.ADDRESS)
-            and unit_type != "oneshot"
-        ):
-            return next(map(address_test, self._addresses(name)), "")
-        if unit_type in _REPORTS_READINESS:
-            return ""
-        test = next(map(_listener_test, self._listeners(name)), "")
-        if name not in self._containers:
-            return test
-        container = (self.state.containers.value or {})[name.removeprefix("container ")]
-        if container.health == "healthy":
-            status = f"docker inspect -f {{{{.State.Health.Status}}}} {container.name}"
-            return f"{status} | grep -qx healthy"
-        pid = f"$(docker inspect -f {{{{.State.Pid}}}} {container.name})"
-        return f"nsenter -n -t {pid} {test or 'true'}"
+        if kind in (DependencyProviderKind.NETWORK, DependencyProviderKind.ADDRESS):
+            return unit_type != "oneshot"
+        is_server = name in self._containers or bool(self._listeners(name))
+        return is_server and unit_type not in _REPORTS_READINESS
 
     def _weak_orderings(
         self, uses: set[Pair], providers: Mapping[str, DelayableDependency]
@@ -263,8 +236,8 @@ class StartupRaceHostFacts:
         """Yield the pairs whose ``After=`` waits for a provider's start, and not for its port."""
         for consumer, name in sorted(uses):
             earlier = self.ordering.predecessors(consumer)
-            is_silent = name in providers and providers[name].ready_test
-            if is_silent and name in earlier and waiting_unit(name) not in earlier:
+            is_silent = name in providers and providers[name].is_silent
+            if is_silent and name in earlier and _waiting_unit(name) not in earlier:
                 yield f"{consumer} while {name} initialises (it does not report its readiness)"
 
     def _gaps(self, unheld: Collection[str]) -> Iterator[str]:
@@ -279,7 +252,7 @@ class StartupRaceHostFacts:
         yield from (f"{name} (cannot be held back)" for name in sorted({*unheld} - {*self.lost}))
 
 
-def _listener_test(listener: str) -> str:
-    port, _, transport = listener.partition("/")
-    selection = f"-Hln{transport[0]} sport = :{port}" if port else f"-Hlx src {listener}"
-    return f"ss {selection} | grep -q ."
+def _waiting_unit(provider: str) -> str:
+    """Return the name of the unit that, if the host has it, waits until a provider is usable."""
+    stem = re.sub(r"^the |\.(service|mount)$", "", provider)
+    return f"wait-for-{re.sub(r'[^A-Za-z0-9_.]+', '-', stem)}.service"

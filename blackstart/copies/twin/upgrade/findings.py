@@ -11,6 +11,7 @@ from blackstart.copies.twin.loss import UPGRADE_CLAIMS, UPGRADE_INSTALLS, TwinRe
 from blackstart.copies.twin.upgrade.trial import TwinUpgradeTrial
 from blackstart.model.outages.operation import UPGRADE
 from blackstart.model.results.finding import Finding
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.model import summarise_upgrade_size
@@ -35,10 +36,10 @@ def findings(trial: TwinUpgradeTrial, command: str) -> Iterator[Finding]:
 
 def _fix(loss: TwinRegression, trial: TwinUpgradeTrial, command: str) -> str:
     if loss.fix:
-        return f"on {trial.name}: {loss.fix}"
+        return Fix.parse(loss.fix).on(trial.name)
     if trial.last.logged_in:
         return f"do not upgrade {trial.name} yet; try a fix in the twin: {command} --shell"
-    return f"do not upgrade {trial.name} yet; apt-mark hold the suspect package, then: {command}"
+    return f"do not upgrade {trial.name} yet; put the suspect package on hold, then: {command}"
 
 
 def _changes(trial: TwinUpgradeTrial) -> Iterator[str]:

@@ -86,7 +86,7 @@ class TwinUpgradeTrial(ModifyingTwinTrial):
             upgrade = self.upgrade = install.plan(session)
             if PROXMOX in upgrade.removed:
                 text = f"the upgrade would remove {PROXMOX}, so Proxmox VE's apt hook aborts it"
-                fix = "enable a Proxmox VE repository for the same Debian release, then: apt update"
+                fix = "enable a Proxmox VE repository for the same release, then: apt-get update"
                 self.losses.append(TwinRegression(UPGRADE_INSTALLS, PROXMOX, text, fix=fix))
                 return False
             if not upgrade.is_empty:
@@ -101,7 +101,7 @@ class TwinUpgradeTrial(ModifyingTwinTrial):
                     return False
                 for name in result.removed_manual:
                     text = f"{name} was installed manually, and the upgrade removes it"
-                    fix = f"if you do not need it: apt-mark auto {name}"
+                    fix = f"if you do not need {name}, mark it as automatically installed"
                     self.losses.append(TwinRegression(UPGRADE_KEEPS, name, text, fix=fix))
             if self.release and (reached := codename(session)) != self.release:
                 raise Unproven(

@@ -16,7 +16,6 @@ from functools import partial
 from typing import Any, TypedDict
 
 from blackstart.observe.hoststate.agent.actions import upstream_of
-from blackstart.observe.hoststate.agent.compose import restart_policy_edit
 from blackstart.observe.hoststate.agent.jobs import Job
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
@@ -45,7 +44,6 @@ class ContainerRecord(TypedDict):
     pid: int
     user: str
     restart: str
-    compose_edit: str
     health: str
     one_off: bool
     on_demand: bool
@@ -166,7 +164,6 @@ def _describe(document: Mapping[str, Any], engine: str) -> ContainerRecord:
     return {
         "engine": engine,
         "restart": "remove" if document["HostConfig"].get("AutoRemove") else policy,
-        "compose_edit": restart_policy_edit(labels) if policy in ("no", "on-failure") else "",
         "health": health.get("Status", "") if engine == "podman" else "",
         "user": "",
         "id": document["Id"],

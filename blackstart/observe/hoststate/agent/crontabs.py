@@ -36,7 +36,7 @@ _FIELDS = (
 _NO_USER = ("an entry names no user", "put a user, such as root, between schedule and command")
 
 Obstacles = dict[str, str]
-"""The fix for each reason why a job cannot start."""
+"""The advice, in prose, for each reason why a job cannot start."""
 
 
 @dataclass(frozen=True)
@@ -71,33 +71,36 @@ def read_cron_files() -> Iterator[CronFile]:
 
 
 def _name_obstacles(path: str) -> Iterator[tuple[str, str]]:
-    directory, name = os.path.split(path)
+    name = os.path.basename(path)
     if (valid := re.sub(r"[^\w-]", "-", name, flags=re.ASCII)) != name:
-        fix = shlex.join(["mv", path, f"{directory}/{valid}"])
-        yield "cron skips a file whose name has a dot or another special character", fix
+        advice = f"if its job should run, give {path} a name such as {valid}"
+        yield "cron skips a file whose name has a dot or another special character", advice
 
 
 def _file_obstacles(path: str, text: str, owner: str) -> Iterator[tuple[str, str]]:
     """Yield why cron rejects a whole crontab. That of the system has no ``owner``."""
-    status, quoted = os.stat(path), shlex.quote(path)
+    status = os.stat(path)
     mode = stat.S_IMODE(status.st_mode)
     if not owner:
         yield from _name_obstacles(path)
     if mode != 0o600 if owner else mode & 0o022:
-        fix = f"chmod {'600' if owner else 'go-w'} {quoted}"
-        yield "cron rejects the file's permissions", fix
+        advice = f"give {path} the mode {'0600' if owner else '0644'}"
+        yield "cron rejects the file's permissions", advice
     if status.st_uid and not (owner and user_id(owner) in (status.st_uid, None)):
-        yield "cron rejects the file's owner", f"chown {shlex.quote(owner or 'root')} {quoted}"
+        yield "cron rejects the file's owner", f"the owner of {path} must be {owner or 'root'}"
     if status.st_nlink > 1:
-        yield "cron rejects a file with several hard links", f"ls -li {quoted}"
+        yield "cron rejects a file with several hard links", f"remove the other links to {path}"
     *lines, unterminated = text.split("\n")
     if unterminated.strip(" \t")[:1] not in ("", "#"):
-        yield "cron rejects a file whose last line has no newline", f"echo '' >> {quoted}"
+        yield "cron rejects a file whose last line has no newline", f"end {path} with a newline"
     for number, line in enumerate(lines, 1):
         if _NO_ENTRY.match(line):
             continue
         if field := invalid_field(line):
-            yield f"cron rejects the file for an invalid {field}", f"sed -n {number}p {quoted}"
+            yield (
+                f"cron rejects the file for an invalid {field}",
+                f"correct line {number} of {path}",
+            )
         elif not owner and not re.match(_ENTRY % _USER, line):
             yield _NO_USER
 
@@ -140,7 +143,7 @@ def missing_user(name: str) -> Iterator[tuple[str, str]]:
     sources = "".join(re.findall(r"(?m)^passwd:([^#\n]*)", read_text(NSSWITCH))).split()
     if user_id(name) is None and {*sources} <= {"files", "systemd", "compat"}:
         if re.fullmatch(r"\w[\w.-]{0,31}", name):
-            yield f"the user {name} does not exist", f"useradd --system {name}"
+            yield f"the user {name} does not exist", f"create the user {name}, or remove the job"
         else:
             yield _NO_USER
 
@@ -149,4 +152,7 @@ def _user_obstacles(name: str) -> Iterator[tuple[str, str]]:
     yield from missing_user(name)
     expiry = re.search(rf"(?m)^{re.escape(name)}:(?:[^:\n]*:){{6}}(\d+):", read_text(SHADOW))
     if expiry and 0 < int(expiry[1]) <= time.time() // 86400:
-        yield f"the account of {name} has expired", f"usermod --expiredate '' {shlex.quote(name)}"
+        yield (
+            f"the account of {name} has expired",
+            "extend that account, or give the job to another user",
+        )

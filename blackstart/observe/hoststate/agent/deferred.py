@@ -189,6 +189,6 @@ def _interpreter_obstacles(path: str, program: str, argument: str) -> Iterator[t
     is_looked_up = os.path.basename(program) == "env" and argument[:1].isalpha()
     name = argument if is_looked_up else program
     if name.endswith("\r"):
-        yield f"{path} has Windows line endings", f"sed -i 's/\\r$//' {shlex.quote(path)}"
+        yield f"{path} has Windows line endings", f"save {path} with Unix line endings"
     elif "=" not in name and not shutil.which(name):
-        yield f"the interpreter of {path} is missing", f"head -n 1 {shlex.quote(path)}"
+        yield f"the interpreter of {path} is missing", f"check the first line of {path}"

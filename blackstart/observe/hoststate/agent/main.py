@@ -66,7 +66,6 @@ def _read_containers(services: RunningServices) -> Json:
             "health": container["health"],
             "user": container["user"],
             "restart": container["restart"],
-            "compose_edit": container["compose_edit"],
             "addresses": [*container["addresses"]],
             "id": container["id"][:12],
         }

@@ -58,7 +58,6 @@ def pod_containers(
                 "volumes": sources,
                 "user": "",
                 "restart": "",
-                "compose_edit": "",
                 "health": "",
                 "one_off": False,
                 "on_demand": False,

@@ -7,7 +7,6 @@ from dataclasses import replace
 from itertools import combinations
 from typing import Any
 
-from blackstart.linux.systemd import quote_units
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.activity import idle_signs
 from blackstart.observe.hoststate.behaviour.connections import (
@@ -251,7 +250,5 @@ def _fix(pair: ServiceBeforeAfter, sign: ServiceBehaviourChange) -> str:
     comparison, owner = pair.comparison, pair.owner
     is_system_unit = not (owner.startswith("container ") or comparison.is_user_unit(owner))
     if sign.kind == "mounts" and is_system_unit:
-        return (
-            f"order it after the unit that mounts {sign.item}: systemctl edit {quote_units(owner)}"
-        )
+        return f"order {owner} after the unit that mounts {sign.item}, with After= in a drop-in"
     return comparison.log_command(owner)

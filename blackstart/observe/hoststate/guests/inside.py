@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from blackstart.model.network.address_map import ServerRole
+from blackstart.model.results.fixes import Fix
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
@@ -155,6 +156,7 @@ def _compare_ports(pair: GuestBeforeAfter) -> None:
         return
     pair.comparison.counts["port"] += len(old)
     for port in sorted({*old} - {*new}):
-        text, fix = f"no longer listens on port {port}/tcp", commands.command(pair.new, "console")
+        text = f"no longer listens on port {port}/tcp"
+        fix = Fix.advice("", commands.for_guest(pair.new).command("console"))
         problem = pair.problem(text, f"ports/{port}/tcp", fix=fix, before="listens")
         pair.add_due(problem, START_S)

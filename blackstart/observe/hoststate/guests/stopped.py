@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from blackstart.model.results.fixes import chain
 from blackstart.observe.hoststate.changes import STOPPED
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
@@ -43,7 +44,7 @@ def compare_stopped(pair: GuestBeforeAfter, hypervisor: HypervisorState) -> None
             text = f"has stopped ({event.text})"
         elif event.kind == "failed":
             text = f"failed to start: {_start_error(guest)}"
-        fix = f"correct the cause, then: {commands.start(guest)}"
+        fix = commands.start(guest).as_advice("correct the cause, then")
         is_final = event.kind == "failed" and not guest.is_highly_available
         comparison.lost.append(pair.problem(text, fix=fix, after="stopped", final=is_final))
     else:
@@ -76,7 +77,7 @@ def _report_ha_error(pair: GuestBeforeAfter) -> None:
     step = "correct the cause" if cause else "find the cause in the task log, correct it"
     if guest.missing_bridges:
         step = f"create the bridge {', '.join(guest.missing_bridges)}"
-    fix = f"{step}, then: {commands.clear_ha_error(guest)}"
+    fix = commands.for_guest(guest).clear_ha_error().as_advice(f"{step}, then")
     explains = (f"clusters/proxmox/guests/*:{guest.id}",)
     problem = pair.problem(text, fix=fix, after="stopped", final=True, explains=explains)
     pair.comparison.lost.append(problem)
@@ -115,7 +116,8 @@ def _compare_not_started(pair: GuestBeforeAfter, hypervisor: HypervisorState) ->
     has_rebooted = comparison.rebooted and not guest.node
     if guest.node:  # the boot of its former host explains nothing
         is_booting, daemons = False, ()
-    text, fix, is_pending, is_final = "no longer runs", commands.start(guest), is_booting, False
+    fix: str = commands.start(guest)
+    text, is_pending, is_final = "no longer runs", is_booting, False
     if guest.event and guest.event.kind == "starting" and guest.event.is_of_this_boot:
         text, is_pending = "is being started", True
     elif daemons and (error := hypervisor.errors.get(guest.manager)):
@@ -126,12 +128,12 @@ def _compare_not_started(pair: GuestBeforeAfter, hypervisor: HypervisorState) ->
         text, is_pending = "is stopped, and locked for a backup", True
     elif guest.detail and guest.detail != "suspended":
         text, is_final = f"was not started: it is locked ({guest.detail})", has_rebooted
-        fix = f"if no task is using it: {commands.command(guest, 'unlock')} && {fix}"
+        fix = chain(commands.for_guest(guest).unlock(), fix).as_advice("if no task is using it")
     elif guest.is_highly_available:
         text, fix, is_pending = "has not been started by the HA manager", "ha-manager status", True
     elif guest.autostart is False and has_rebooted:
         text, daemons = "no longer runs: it is not set to start at boot", ()
-        fix = f"{commands.enable_autostart(guest)} && {fix}"
+        fix = chain(commands.for_guest(guest).enable_autostart(), fix)
         is_final = hypervisor.uptime_s >= SCRIPTED_START_S
     elif is_booting:
         text = "is waiting for its turn to start"

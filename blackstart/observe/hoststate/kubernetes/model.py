@@ -9,6 +9,8 @@ from collections.abc import Iterator
 
 from pydantic import Field
 
+from blackstart.model.repairs.workloads import kubectl_needs_root, restart_workload
+from blackstart.model.results.fixes import Fix
 from blackstart.model.values.observed import Record
 
 ENGINE = "kubernetes"
@@ -196,26 +198,30 @@ class KubernetesState(Record):
             (key, pod) for key, pod in self.pods() if pod.node == self.node and not pod.has_ended
         )
 
-    def command(self, arguments: str) -> str:
-        """Return a kubectl command as a fix. An agent has no credentials for it."""
-        command = f"{self.kubectl} {arguments}"
-        return command if self.is_server else f"on a server: {command}"
+    def on_server(self, fix: Fix) -> Fix:
+        """Return a kubectl command with where to run it. An agent has no credentials for it."""
+        return fix if self.is_server else fix.on("a server")
 
-    def log_command(self, key: str) -> str:
+    def command(self, arguments: str) -> Fix:
+        """Return a kubectl command that only reads."""
+        needs_root = kubectl_needs_root(self.kubectl)
+        return self.on_server(Fix.advice("", f"{self.kubectl} {arguments}", needs_root=needs_root))
+
+    def log_command(self, key: str) -> Fix:
         """Return the command that shows the log of a container; nothing if no pod has it."""
         pods = (pod for _, pod in self.pods() if key in pod.containers)
         pod = min(pods, key=lambda pod: (pod.has_ended, pod.node != self.node), default=None)
         if pod is None:
-            return ""
+            return Fix.advice("")
         if not self.is_server:
-            return f"tail -n 50 {pod.containers[key].logs}/*.log"
+            return Fix.advice("", f"tail -n 50 {pod.containers[key].logs}/*.log")
         namespace, _, container = key.split("/")
         return self.command(f"-n {namespace} logs --tail 50 {pod.name} -c {container}")
 
-    def restart_command(self, key: str) -> str:
+    def restart_command(self, key: str) -> Fix:
         """Return the command that restarts the pods of a container's workload."""
         workload = next((name for name, pod in self.pods() if key in pod.containers), "")
         namespace, _, name = workload.partition("/")
         if not name.startswith(("deployment/", "statefulset/", "daemonset/")):
             return self.log_command(key)  # deleting its pod might be for good
-        return self.command(f"-n {namespace} rollout restart {name}")
+        return self.on_server(restart_workload(self.kubectl, namespace, name))

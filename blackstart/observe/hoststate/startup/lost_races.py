@@ -13,23 +13,32 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
-from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts.races import NAMES, NETWORK, StartupRace, StartupRaceDiagnosis
 from blackstart.model.hosts.units import mount_unit
+from blackstart.model.repairs.drop_ins import can_delay, start_after
+from blackstart.model.repairs.units import is_needed_for_login
 from blackstart.model.results.fixes import (
-    RETRY_SETTINGS,
-    add_drop_in_command,
+    Fix,
     chain,
+    is_repair,
 )
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.service_fixes import (
+    is_ordinary_in,
+    restart_fix,
+    retry_fix,
+    system_units,
+)
 from blackstart.observe.hoststate.startup.dependencies import (
     address_providers,
     is_service,
+    mount_holding,
     name_servers,
 )
 from blackstart.observe.hoststate.startup.ordering import (
@@ -44,6 +53,7 @@ from blackstart.observe.hoststate.startup.timeline import (
     ServiceStartAttempt,
     parse_timeline,
 )
+from blackstart.observe.hoststate.subjects.directories import LATE_MOUNT
 
 RESOLVERS = sections.program_section("resolvers", 20, "cat", RESOLV_CONF)
 EXIT_S = 2.0
@@ -72,7 +82,9 @@ def read_lost_races(
 
     The host is contacted only if a loss of a reboot has the symptom of a race.
     """
-    has_leads = any(any(_leads(loss, result)) for loss in result.losses)
+    has_leads = any(
+        loss.problem.kind == LATE_MOUNT or any(_leads(loss, result)) for loss in result.losses
+    )
     if not (has_leads and HostStateChangesBuilder(result.before, result.after).rebooted):
         return {}
     wanted = [TIMELINE, ORDERING, RESOLVERS]
@@ -96,8 +108,11 @@ def with_lost_races(
     def explained(loss: CauseWithRegressions) -> CauseWithRegressions:
         if (race := races.get(loss.problem.key)) is None:
             return loss
-        problem = loss.problem.model_copy(update={"fix": race.fix or loss.problem.fix})
-        return replace(loss, problem=problem, explanation=f"{loss.explanation}; {race.text}")
+        problem = loss.problem
+        if race.fix and isinstance(race.fix, Fix):  # earlier versions stored withdrawn commands
+            problem = problem.model_copy(update={"fix": race.fix})
+        explanation = "; ".join(filter(None, (loss.explanation, race.text)))
+        return replace(loss, problem=problem, explanation=explanation)
 
     return replace(result, losses=tuple(map(explained, result.losses)))
 
@@ -163,6 +178,8 @@ class BootRaceAnalysis:
         return {key: race for key, race in races.items() if race}
 
     def _explain(self, loss: CauseWithRegressions) -> StartupRaceDiagnosis | None:
+        if loss.problem.kind == LATE_MOUNT and not loss.problem.inner:
+            return self._explain_late_mount(loss.problem)
         consumer = owner_of(loss.problem)
         attempt = self._last_attempt(consumer)
         if attempt is None or (loss.problem.part in _PROCESSES and attempt.end is None):
@@ -192,8 +209,21 @@ class BootRaceAnalysis:
             )
         (race,) = races.values()
         return StartupRaceDiagnosis(
-            text=f"{race.describe()}, as in this boot", fix=self._fix(consumer, *self._order(race))
+            text=f"{race.describe()}, as in this boot", fix=self._fix(consumer, self._order(race))
         )
+
+    def _explain_late_mount(self, problem: StateRegression) -> StartupRaceDiagnosis | None:
+        """Order a unit or Docker after a mount of systemd. The loss already names its cause."""
+        before, after = self.result.before, self.result.after
+        point = mount_holding(problem.needs[0].removeprefix("path "), before)
+        mount = system_units(after).get(mount_unit(point)) if point else None
+        if mount is None or mount.file not in ("generated", "enabled") or not mount.wanted_by:
+            return None
+        is_docker = problem.owner.removeprefix("container ") in (before.containers.value or {})
+        order = self._start_after(
+            "docker.service" if is_docker else problem.owner, mount_unit(point)
+        )
+        return StartupRaceDiagnosis(text="", fix=chain(order, problem.fix)) if order else None
 
     def _last_attempt(self, consumer: str) -> ServiceStartAttempt | None:
         if attempts := self.timeline.attempts.get(consumer):
@@ -228,7 +258,7 @@ class BootRaceAnalysis:
         return bool(old and new and suspect.address in {*old.addresses} - {*new.addresses})
 
     def _reports_readiness(self, provider: str) -> bool:
-        units = self.result.after.units.value.units if self.result.after.units.value else {}
+        units = system_units(self.result.after)
         is_reporting = provider in units and units[provider].type in _REPORTING_TYPES
         return is_reporting or provider.endswith(".mount")
 
@@ -241,22 +271,29 @@ class BootRaceAnalysis:
         is_young = failed_at - ready_at < WARM_UP_S
         return has_one_run and is_young and not self._reports_readiness(provider)
 
-    def _order(self, race: StartupRace) -> tuple[str, ...]:
-        """Return the settings that order the pair, if that helps and creates no cycle."""
-        consumer, provider = race.consumer, race.provider
-        if consumer not in self.ordering.after or self.ordering.waits_for(provider, consumer):
-            return ()
-        if provider != NETWORK and not self._reports_readiness(provider):
-            return ()
-        if provider == NETWORK and race.delay_s < 1:  # the target did not wait for what was late
-            return ()
-        unit = "network-online.target" if provider == NETWORK else provider
-        return "[Unit]", f"Wants={unit}", f"After={unit}"
+    def _order(self, race: StartupRace) -> str:
+        """Return the fix that orders the pair, if that helps."""
+        if race.provider == NETWORK:
+            # With a shorter delay, the target did not wait for what was late.
+            unit = "network-online.target" if race.delay_s >= 1 else ""
+        else:
+            unit = race.provider if self._reports_readiness(race.provider) else ""
+        return unit and self._start_after(race.consumer, unit)
 
-    def _fix(self, consumer: str, *settings: str) -> str:
-        """Add these settings, and a retry: a provider can count as started before it works."""
-        units = self.result.after.units.value.units if self.result.after.units.value else {}
-        if consumer in units and units[consumer].active == "failed":
-            settings += RETRY_SETTINGS
-        restart = f"systemctl restart {quote_units(consumer)}"
-        return chain(add_drop_in_command(consumer, "order", *settings), restart) if settings else ""
+    def _start_after(self, unit: str, provider: str) -> str:
+        """Return the fix that orders two units, unless it creates a cycle or delays logins."""
+        ordering = self.ordering
+        protected = (provider, "basic.target", *filter(is_needed_for_login, ordering.after))
+        earlier = {name for later in protected for name in ordering.predecessors(later)}
+        is_ordinary = is_ordinary_in(unit, self.result.before, self.result.after)
+        if unit in ordering.after and is_ordinary and can_delay(unit, earlier):
+            return start_after(unit, provider, predecessors=earlier)
+        return ""
+
+    def _fix(self, consumer: str, order: str = "") -> str:
+        """Add a retry to any ordering: a provider can count as started before it works."""
+        states = self.result.before, self.result.after
+        unit = system_units(self.result.after).get(consumer)
+        retry = retry_fix(consumer, *states) if unit and unit.active == "failed" else ""
+        changes = [fix for fix in (order, retry) if is_repair(fix)]
+        return chain(*changes, restart_fix(consumer, *states)) if changes else retry

@@ -3,5 +3,5 @@
 - ``health`` reads from the kernel whether it has stopped a file system, and ``failures`` compares.
 - ``automounts`` judges failed automounts.
 - ``readers`` judges the services that read a share while it returned errors.
-- ``users`` finds the services that use a mount, and ``repair`` builds the commands that fix it.
+- ``users`` finds the services that use a mount, and ``repair`` explains how to restore it.
 """

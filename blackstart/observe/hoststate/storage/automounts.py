@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import shlex
-
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import SystemdUnit
+from blackstart.observe.hoststate.subject import status_command
 
 
 def add_failed_automount(comparison: HostStateChangesBuilder, name: str, unit: SystemdUnit) -> None:
@@ -17,11 +16,11 @@ def add_failed_automount(comparison: HostStateChangesBuilder, name: str, unit: S
             f": {mount} reached its start limit, so no access mounts it again "
             "(StartLimitIntervalSec=0 in its [Unit] section prevents that)"
         )
-    reset = shlex.join(["systemctl", "reset-failed", "--", name, mount])
+    advice = f"once its source is available, reset the failed state of {mount}, and start {name}"
     comparison.add_loss(
         "units",
         text,
-        f"{reset} && systemctl start -- {shlex.quote(name)}",
+        status_command(mount).with_note(advice),
         name,
         after="failed",
         final=not unit.queued,

@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.health import READ_ONLY
-from blackstart.observe.hoststate.storage.repair import repair_command
+from blackstart.observe.hoststate.storage.repair import repair_advice
 from blackstart.observe.hoststate.storage.users import users_of
 
 DAMAGED = "damaged"
@@ -78,7 +78,7 @@ def _add_failure(
     failed_at = now.failed_at
     if failed_at is None and was.errors and now.errors and not was.errors.count:
         failed_at = now.errors.first_at or None
-    fix = repair_command(comparison, points, now)
+    fix = repair_advice(comparison.before, points, now)
     for point in points:
         comparison.add_loss(
             "mounts",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
@@ -18,7 +17,7 @@ def _compare_admins(
 ) -> None:
     for user in sorted(old.keys() - new.keys()):
         text = f"the administrator {user} is no longer in the group {old[user]}"
-        fix = shlex.join(["usermod", "-aG", old[user], user])
+        fix = f"if that is not intended, add {user} to the group {old[user]} again"
         if comparison.rules.older:
             comparison.add_warning("admins", text, user, fix=fix)
         else:

@@ -6,7 +6,9 @@ Every member's state has the same cluster, so each problem is reported by only o
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
+from blackstart.model.results.fixes import Fix
 from blackstart.model.snapshots.cluster import Cluster, ClusterMemberHealth, MachineClusterReport
 from blackstart.observe.clusters.compare import compare_cluster, describe_redundancy
 from blackstart.observe.clusters.kinds import all_kinds
@@ -129,10 +131,11 @@ def _record(
             needs, explains = item.member.units, cluster.consequences
         elif item.member:
             needs = ()
+        fix = Fix.parse(item.fix)
         problem = StateRegression(
             part=PART,
             text=item.text,
-            fix=item.fix.removeprefix(f"on {host}: "),
+            fix=Fix(replace(fix.data, host="")) if fix.data.host == host else fix,
             subject=f"{cluster.key}/{item.key}",
             kind=cluster.key,
             before="healthy",

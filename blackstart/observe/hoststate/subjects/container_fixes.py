@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
-import shlex
-
-from blackstart.model.results.fixes import COMMENT
+from blackstart.model.repairs.containers import control_containers, set_restart_policy
+from blackstart.model.repairs.units import (
+    as_user,
+    enable_linger,
+    enable_units,
+    start_units,
+    start_user_manager,
+)
+from blackstart.model.results.fixes import Fix, chain
 from blackstart.observe.hoststate.model import ContainerState, HostState, RunningContainer
-from blackstart.observe.hoststate.subject import as_user
 
 PODMAN_RESTART = "podman-restart.service"
 
 
-def restart_policy_fix(
-    key: str, container: ContainerState, before: HostState, policy: str = "unless-stopped"
-) -> str:
-    """Return the fix for Docker. Recreating the container would discard the files inside it."""
-    name = shlex.quote(container.name)
-    fix = f"docker update --restart {policy} {name} && docker start {name}"
-    described = (before.engines.value or {}).get(key)
-    if described is not None and described.compose_edit:
-        return f"{described.compose_edit} && {fix}"
-    return f"{fix}{COMMENT}also set that policy in its Compose file" if "/" in key else fix
+def restart_policy_fix(key: str, container: ContainerState, policy: str = "unless-stopped") -> Fix:
+    """Return the fix for Docker. It changes only this container, and never a Compose file."""
+    name = container.name
+    fix = chain(set_restart_policy(name, policy=policy), control_containers("start", name))
+    if "/" not in key:
+        return fix
+    return fix.with_note(
+        f"a recreated container needs restart: {policy} in its Compose file, "
+        "which services that extend it inherit"
+    )
 
 
 def podman_cause_and_fix(
@@ -30,7 +35,6 @@ def podman_cause_and_fix(
 
     ``service`` is the unit in which it ran, if any.
     """
-    name, user = shlex.quote(container.name), shlex.quote(container.user)
     managers = {"": after.units.value, **(after.user_units.value or {})}
     manager = managers.get(container.user)
     restarter = manager.units.get(PODMAN_RESTART) if manager else None
@@ -38,23 +42,21 @@ def podman_cause_and_fix(
         if manager is not None or not container.user:
             return "", ""  # the loss of that unit has the cause
         cause = f"the user {container.user} does not linger"
-        fix = f"systemctl start {shlex.quote(service)}"
+        fix = start_units(service)
     elif container.restart == "always":
         if restarter is not None and restarter.file == "enabled":
             return "", ""
         cause = f"its restart policy needs {PODMAN_RESTART}, which is not enabled"
-        fix = f"systemctl enable {PODMAN_RESTART} && podman start {name}"
+        start = control_containers("start", container.name, engine="podman")
+        fix = chain(enable_units(PODMAN_RESTART), start)
     elif container.restart == "remove":
         return "no systemd unit starts it", ""
     else:
         cause = f"no systemd unit starts it, and its restart policy is `{container.restart}`"
-        directory = "~/.config/systemd/user" if container.user else "/etc/systemd/system"
-        unit = shlex.quote(f"container-{container.name}.service")
-        if manager is not None and manager.is_installed(unit):
+        if manager is not None and manager.is_installed(f"container-{container.name}.service"):
             return cause, ""
-        fix = f"mkdir -p {directory} && podman generate systemd --name {name} >{directory}/{unit}"
-        fix += f" && systemctl enable --now {unit}"
-    if container.user:
-        linger = f"loginctl enable-linger {user} && systemctl start user@$(id -u {user})"
-        fix = f"{linger} && {as_user(user, f'cd && {fix}')}"
+        place = f" of the user {container.user}, who must linger" if container.user else ""
+        return cause, Fix.advice(f"give {container.name} a Quadlet file or a systemd unit{place}")
+    if user := container.user:
+        fix = chain(enable_linger(user), start_user_manager(user), as_user(user, fix))
     return cause, fix

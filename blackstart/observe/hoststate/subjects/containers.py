@@ -13,6 +13,7 @@ from blackstart.drivers.sections import (
     only_if_installed,
     shell_section,
 )
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
@@ -159,13 +160,17 @@ def _add_missing_container(
     comparison.add_missing("containers", text, fix, key, final=is_final)
 
 
+def _log_command(engine: str, name: str) -> Fix:
+    return Fix.advice("", f"{engine} logs --tail 50 {shlex.quote(name)}")
+
+
 def _check_container_health(
     comparison: HostStateChangesBuilder, key: str, was: ContainerState, now: ContainerState
 ) -> None:
     if now.status not in ("running", "restarting"):
         _add_stopped_container(comparison, key, now)
         return
-    fix = f"docker logs --tail 50 {shlex.quote(now.name)}"
+    fix = _log_command("docker", now.name)
     kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
     is_habit = ServiceRestartCount(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
     span_s = 0.0 if is_habit else observed_s(comparison)
@@ -200,22 +205,21 @@ def _add_stopped_container(
     comparison: HostStateChangesBuilder, key: str, now: ContainerState
 ) -> None:
     """Record a stopped container. One that has not run in this boot may still be started."""
-    name = shlex.quote(now.name)
     text = f"container {key} no longer runs: it is {now.status}"
-    fix = f"docker logs --tail 50 {name}"
+    fix = _log_command("docker", now.name)
     lacks_policy = now.restart in ("no", "on-failure")
     if lacks_policy:
         text += f", and its restart policy is `{now.restart}`"
     has_run = now.age_s is not None and now.age_s <= uptime_s(comparison.after)
     if lacks_policy:
-        fix = restart_policy_fix(key, now, comparison.before)
+        fix = restart_policy_fix(key, now)
         if has_run and comparison.rebooted:
-            fix = f"it was started in this boot, so read its log first; then: {fix}"
+            fix = fix.as_advice("it was started in this boot, so read its log first; then")
     was_skipped = comparison.rebooted and not has_run and now.has_start_error is False
     if was_skipped and (now.restart, now.status) == ("unless-stopped", "exited"):
         text += ", and Docker did not start it: `unless-stopped` skips a container after "
         text += "`docker stop`, or `docker kill` with any signal"
-        fix = restart_policy_fix(key, now, comparison.before, "always")
+        fix = restart_policy_fix(key, now, "always")
     comparison.add_missing(
         "containers",
         text,
@@ -251,7 +255,7 @@ def _add_stopped_podman_container(
 ) -> None:
     service = "" if unit.startswith(("user@", "ssh", "podman")) else unit
     cause, fix = "" if unit else "no systemd unit starts it", ""
-    log_command = f"podman logs --tail 50 {shlex.quote(name)}"
+    log_command = _log_command("podman", name)
     if was := (comparison.before.engines.value or {}).get(key):
         log_command = comparison.log_command(f"container {key}")
         if comparison.rebooted and was.restart:

@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from blackstart.linux.mounts import is_remote
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ScheduledJobFiles
@@ -52,7 +53,8 @@ def _compare_obstacles(comparison: HostStateChangesBuilder, old: Jobs, new: Jobs
         was = old[earlier] if earlier else ScheduledJobFiles(obstacles={})
         if was.obstacles is None:
             continue
-        for reason, fix in (new[name].obstacles or {}).items():
+        for reason, advice in (new[name].obstacles or {}).items():
+            fix = Fix.advice(advice if new[name].has_advice else f"check {name}")
             text = f"{_describe(name)} cannot start: {reason}"
             if reason in was.obstacles or any(path in reason for path in was.unread):
                 continue
@@ -83,7 +85,7 @@ def _compare_jobs(comparison: HostStateChangesBuilder, old: Jobs, new: Jobs) -> 
                 comparison.add_missing(
                     "jobs",
                     text,
-                    f"namei -l {shlex.quote(path)}",
+                    Fix.advice("", f"namei -l {shlex.quote(path)}"),
                     subject,
                     owner="" if name.startswith("/") else name,
                     needs=(f"path {path}",),
@@ -94,7 +96,10 @@ JOBS = HostStateTopic(
     "jobs",
     "programs of timers and cron",
     _compare_jobs,
-    lambda output: {name: ScheduledJobFiles(**it) for name, it in output.agent("jobs").items()},
+    lambda output: {
+        name: ScheduledJobFiles(**job, has_advice=True)
+        for name, job in output.agent("jobs").items()
+    },
     category=HostStateTopicGroup.UNITS,
     traits=HostStateTopicFlag.SECONDARY,
 )

@@ -8,15 +8,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.linux.mounts import is_remote
-from blackstart.linux.systemd import quote_units
-from blackstart.model.hosts.units import mount_unit
-from blackstart.model.results.fixes import add_drop_in_command, chain
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import ServiceDirectoryState
-from blackstart.observe.hoststate.storage.repair import remount_command
+from blackstart.observe.hoststate.service_fixes import restart_fix
+from blackstart.observe.hoststate.storage.repair import remount_advice
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
     HostStateTopic,
@@ -24,6 +23,8 @@ from blackstart.observe.hoststate.subject import (
 )
 from blackstart.observe.hoststate.subjects.databases import describe_bytes
 
+LATE_MOUNT = "late mount"
+"""The kind of a loss whose owner started before a mount that is now present."""
 LEAST_FILES = 3
 """Fewer files may be a lock and a socket."""
 LEAST_BYTES = 1 << 20
@@ -151,10 +152,13 @@ def _lost_view(
     comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression | None:
     """Return a loss if the owner cannot use the path, or sees something else than the host does."""
-    on_host, restart = was.source or was.path, _restart_command(comparison, was.owner)
+    on_host, restart = (
+        was.source or was.path,
+        restart_fix(was.owner, comparison.before, comparison.after),
+    )
     if now.error or (now.uncounted == "denied" and not was.uncounted):
         return _lost_access(comparison, was, now)
-    before, after = _describe(was), f"has {_describe(now)}"
+    before = _describe(was)
     detached = now.detached and not was.detached
     if was.kind == "socket" and (now.kind != "socket" or detached):
         return _lost_socket(was, now, restart)
@@ -162,9 +166,7 @@ def _lost_view(
     # The service now sees the host's mount, which it had missed. Its file count shows any loss.
     is_repaired = was.detached and not (now.detached or was.uncounted or now.uncounted)
     if _is_other_file_system(was, now) and not (moved or is_repaired or comparison.rules.older):
-        return _DirectoryRegression(
-            before, after, *_explain_other_file_system(comparison, was, now)
-        )
+        return _other_file_system(comparison, was, now)
     if detached and was.kind == "directory":
         reason = f"the host has replaced {on_host}, or mounted something there, since it started"
         return _DirectoryRegression(before, "has an outdated view", reason, restart)
@@ -177,10 +179,12 @@ def _lost_permission(
     """Return a loss if the owner may not write to the path any more, or read its files."""
     on_host = shlex.quote(now.source or now.path)
     if was.writable and not now.writable:
-        return _DirectoryRegression("write access", "it is read-only", fix=f"findmnt -T {on_host}")
+        return _DirectoryRegression(
+            "write access", "it is read-only", fix=Fix.advice("", f"findmnt -T {on_host}")
+        )
     if _has_become_unreadable(was, now) and not comparison.rules.older:
         after = f"the service may not read {now.unreadable} of {now.files}"
-        return _DirectoryRegression(_describe(was), after, fix=f"ls -la {on_host}")
+        return _DirectoryRegression(_describe(was), after, fix=Fix.advice("", f"ls -la {on_host}"))
     return None
 
 
@@ -210,7 +214,7 @@ def _lost_socket(
         )
     # Docker creates a directory in place of a source that does not exist yet.
     reason = "it started before the socket existed" * (now.kind == "directory")
-    inspect = f"ls -ld {shlex.quote(was.source or was.path)}"
+    inspect = Fix.advice("", f"ls -ld {shlex.quote(was.source or was.path)}")
     return _DirectoryRegression("a working socket", "has none", reason, inspect)
 
 
@@ -218,7 +222,10 @@ def _lost_access(
     comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
 ) -> _DirectoryRegression:
     """Describe a path that gives an error. A restart helps only if the host can read it."""
-    error, restart = now.error or "permission denied", _restart_command(comparison, was.owner)
+    error, restart = (
+        now.error or "permission denied",
+        restart_fix(was.owner, comparison.before, comparison.after),
+    )
     is_stale, point = "stale" in error, _mount_point(comparison, was)
     after = "has a stale file handle" if is_stale else f"cannot be read ({error})"
     on_host = (comparison.after.network_mounts.value or {}).get(point)
@@ -228,55 +235,37 @@ def _lost_access(
             _describe(was), after, "it still uses the mount from before the outage", restart
         )
     if is_stale:
-        fix = remount_command(comparison, point, [was.owner])
+        fix = remount_advice(comparison.before, point, [was.owner])
         return _DirectoryRegression(_describe(was), after, "the host cannot read it either", fix)
     reason = f"check the server and its share ({was.file_system})" * was.is_remote
     return _DirectoryRegression(_describe(was), after, reason, "dmesg | tail -n 20")
 
 
-def _explain_other_file_system(
+def _other_file_system(
     comparison: HostStateChangesBuilder, was: ServiceDirectoryState, now: ServiceDirectoryState
-) -> tuple[str, str]:
-    """Return the reason why an owner sees another file system at a path, and the fix."""
-    point, restart = _mount_point(comparison, was), _restart_command(comparison, was.owner)
+) -> _DirectoryRegression:
+    """Describe why an owner sees another file system at a path."""
+    point, path = _mount_point(comparison, was), was.source or was.path
     old, new = ((it.mounts.value or {}).get(point) for it in (comparison.before, comparison.after))
-    mount = f"{_mount_command(comparison, point)} && {restart}"
+    change = _describe(was), f"has {_describe(now)}"
+    fix = Fix.advice("", f"findmnt -T {shlex.quote(path)}")
+    if now.file_system == "autofs" or (old and not new):
+        fix = fix.with_note(f"once {point or path} is mounted, restart {was.owner}")
     is_mounted = now.detached or bool(
         old and new and old.identity == new.identity and old.type == new.type
     )
-    if is_mounted or now.file_system == "autofs":
-        unit = "its container engine" if was.owner.startswith("container ") else was.owner
-        reason = (
-            f"it started before {point or was.source or was.path} was mounted, and sees the folder "
-            f"beneath; order {unit} after the mount (RequiresMountsFor= or After=)"
-        )
-        fix = restart if is_mounted else mount
-        return reason, chain(_order_after_mount(comparison, was.owner, point), fix)
-    reason = f"it sees {now.file_system} instead of {was.file_system}"
-    inspect = f"findmnt -T {shlex.quote(was.source or was.path)}"
-    return reason, mount if old and not new else inspect
-
-
-def _order_after_mount(comparison: HostStateChangesBuilder, owner: str, point: str) -> str:
-    """Return the command that makes a unit or Docker wait for a mount that systemd manages."""
-    units = comparison.after.units.value.units if comparison.after.units.value else {}
-    if owner.removeprefix("container ") in (comparison.before.containers.value or {}):
-        owner = "docker.service"
-    mount = units.get(mount_unit(point)) if point and comparison.rebooted else None
-    if owner not in units or mount is None or mount.file not in ("generated", "enabled"):
-        return ""
-    return add_drop_in_command(owner, "mounts", "[Unit]", f"RequiresMountsFor={shlex.quote(point)}")
-
-
-def _restart_command(comparison: HostStateChangesBuilder, owner: str) -> str:
-    if owner.startswith("container "):
-        return comparison.container_command(owner, "restart")
-    return f"systemctl restart {quote_units(owner)}"
-
-
-def _mount_command(comparison: HostStateChangesBuilder, point: str) -> str:
-    path = shlex.quote(point)
-    return f"systemctl start {path}" if comparison.before.runs_systemd else f"mount {path}"
+    if not is_mounted and now.file_system != "autofs":
+        reason = f"it sees {now.file_system} instead of {was.file_system}"
+        return _DirectoryRegression(*change, reason, fix)
+    unit = "its container engine" if was.owner.startswith("container ") else was.owner
+    reason = (
+        f"it started before {point or path} was mounted, and sees the folder beneath; "
+        f"order {unit} after the mount (Wants= and After=)"
+    )
+    if not is_mounted:
+        return _DirectoryRegression(*change, reason, fix)
+    restart = restart_fix(was.owner, comparison.before, comparison.after)
+    return _DirectoryRegression(*change, reason, restart, kind=LATE_MOUNT)
 
 
 def _mount_point(comparison: HostStateChangesBuilder, directory: ServiceDirectoryState) -> str:
@@ -307,7 +296,7 @@ def _lost_files(
     is_discarded = _is_in_pod_layer(comparison, was)
     if is_discarded:
         reason = "it is on no volume, so each start of the container discards it"
-        fix = f"mount a volume at {was.path}, and {_RESTORE}"
+        fix = f"give it a volume at {was.path}, and {_RESTORE}"
     if found := _lost_sqlite(was, now, older=older, moved=moved):
         return _DirectoryRegression(*found, reason, fix, kind="database")
     is_minor = is_discarded and was.files < LEAST_FILES and was.bytes < LEAST_BYTES

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 
 from blackstart.drivers.sections import (
     ShellScriptFile,
@@ -74,7 +73,7 @@ def _compare_modules(
     for name, module in sorted(old.loaded.items()):
         if name in new.loaded or name in new.built_in:
             continue
-        fix = f"modprobe {shlex.quote(name)}"
+        fix = "journalctl -b -u systemd-modules-load.service"
         if new.available is None and (old.available is None or not comparison.rebooted):
             continue  # there is no evidence that the module could not be loaded again
         if name in (new.available or ()):
@@ -84,9 +83,9 @@ def _compare_modules(
                 )
         elif module.foreign or name in new.wanted or (same_series and not module.helper):
             fix = (
-                "dkms autoinstall"
+                "dkms status  # the module must be built for this kernel, which needs its headers"
                 if module.foreign
-                else "install the package that provides the module"
+                else "the package that provides the module is missing for this kernel"
             )
             comparison.add_loss(
                 "modules", f"module {name} is missing from the running kernel", fix, name

@@ -10,6 +10,7 @@ from blackstart.drivers.sections import ScriptSectionOutput, ShellScriptFile, sh
 from blackstart.linux.mounts import is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.model.hosts.units import mount_unit
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
@@ -83,7 +84,7 @@ def _compare_mounts(
     for path, was in old.items():
         if path in failed:
             continue
-        now, fix = new.get(path), f"findmnt {shlex.quote(path)}"
+        now, fix = new.get(path), Fix.advice("", f"findmnt {shlex.quote(path)}")
         owner = mount_unit(path) * comparison.before.runs_systemd
         about = {"owner": owner, "before": _describe(was), "external": path in remote}
         # An automount, and a file system inside an NFS export, are mounted at their first use.

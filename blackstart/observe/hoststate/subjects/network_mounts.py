@@ -7,10 +7,11 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.model.results.coverage import count_items
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import NetworkMountState
-from blackstart.observe.hoststate.storage.repair import remount_command
+from blackstart.observe.hoststate.storage.repair import remount_advice
 from blackstart.observe.hoststate.storage.users import users_of
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
@@ -41,7 +42,7 @@ def _compare_network_mounts(
             comparison.add_missing(
                 "mounts",
                 f"{name} is mounted, but cannot be read ({now.error}){used_by}",
-                remount_command(comparison, point),
+                remount_advice(comparison.before, point),
                 point,
                 before="readable",
                 after=now.error,
@@ -57,7 +58,8 @@ def _add_hidden_files(comparison: HostStateChangesBuilder, point: str, text: str
     subject = f"{point}#hidden"
     parent, name = map(shlex.quote, posixpath.split(point))
     listing = f"mount --bind {parent} /tmp && cd /tmp && find ./{name} -type f -ls"
-    fix = shlex.join(["unshare", "-m", "sh", "-c", listing])
+    # The bind mount exists only in the private namespace of that listing.
+    fix = Fix.advice("", shlex.join(["unshare", "-m", "sh", "-c", listing]))
     if comparison.rebooted:  # other subjects judge a service that starts before its mount
         comparison.add_warning("mounts", text, subject, fix=fix)
         return

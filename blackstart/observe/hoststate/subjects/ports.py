@@ -195,7 +195,7 @@ def _compare_listener(
         fix, cause = comparison.log_command(was.unit), f": it belongs to a user's {was.unit}"
         lingering = (comparison.before.user_units.value or {}).values()
         if not any(was.unit in own.units for own in lingering):
-            cause += ", which starts at boot only after `loginctl enable-linger USER`"
+            cause += ", which starts at boot only if that user lingers (see loginctl(1))"
     about: dict[str, Any] = {"owner": owner_of_port(comparison.before, key, was), "port": key}
     about["needs"] = tuple(sockets_at(comparison.before, key, was))
     before = f"listens on {', '.join(was.addresses)}" if was.addresses else "listens"

@@ -12,7 +12,7 @@ from blackstart.drivers.sections import (
     builtin_section,
     shell_section,
 )
-from blackstart.linux.systemd import quote_units
+from blackstart.model.results.fixes import Fix
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.subject import (
@@ -59,15 +59,17 @@ def _compare_killed(
             if it.owner == unit and key in had and it.empty > had[key].empty
         ]
         about = {"owner": unit, "before": "running", "after": "killed"}
-        extend = f"raise TimeoutStopSec= with: systemctl edit {quote_units(unit)}"
+        extend = Fix.advice(f"raise TimeoutStopSec= in a drop-in of {unit}")
         if written and unit not in has_database:
             text += f" while it was writing to {written[0]}"
             comparison.add_loss("killed", text, extend, unit, final=True, **about)
         else:
             # A longer timeout would only lengthen the outage, unless the service is saving data.
-            fix = f"journalctl -b -1 -n 50 -u {shlex.quote(unit)}  # find out what delays its stop"
+            fix = Fix.advice(
+                "find out what delays its stop", f"journalctl -b -1 -n 50 -u {shlex.quote(unit)}"
+            )
             if unit in has_database:
-                fix += f"; if it was saving its data, {extend}"
+                fix = fix.with_note(f"if it was saving its data, {extend}")
             comparison.add_warning("killed", text, unit, fix=fix, **about)
 
 

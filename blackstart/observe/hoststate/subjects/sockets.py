@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.sockets import EVERYONE
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import UnixSocket
@@ -35,7 +36,7 @@ def _compare_sockets(
             fix = "check that its clients can still connect"
             comparison.add_warning("sockets", text, path, fix=fix, after=after, **about)
         else:
-            fix = f"ls -l {shlex.quote(path)}"
+            fix = Fix.advice("", f"ls -l {shlex.quote(path)}")
             comparison.add_missing("sockets", text, fix, path, after=after, **about)
 
 

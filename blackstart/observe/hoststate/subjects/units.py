@@ -14,9 +14,19 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.systemd import listed_units, parse_blocks, quote_units
+from blackstart.model.repairs.units import (
+    SETUP_COMMAND,
+    add_to_boot,
+    as_user,
+    console_advice,
+    enable_linger,
+    enable_units,
+    sets_up_host,
+    start_units,
+    unmask_units,
+)
 from blackstart.model.results.fixes import (
-    DAEMON_RELOAD_COMMAND,
-    append_lines_command,
+    Fix,
     chain,
 )
 from blackstart.observe.hoststate.changes import StateRegression
@@ -27,6 +37,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
+from blackstart.observe.hoststate.service_fixes import is_ordinary_in, system_units
 from blackstart.observe.hoststate.storage.automounts import (
     add_failed_automount,
     is_retried_on_access,
@@ -38,7 +49,6 @@ from blackstart.observe.hoststate.subject import (
     HostStateTopicGroup,
     Lines,
     UnreadableHostStateError,
-    as_user,
     seconds_since,
     status_command,
 )
@@ -52,7 +62,7 @@ _PROPERTIES = (
     "Requires,BindsTo,Listen,FragmentPath,LastTriggerUSecMonotonic,TimersCalendar,Job,"
     "ActiveEnterTimestampMonotonic,InactiveEnterTimestampMonotonic,"
     "InactiveExitTimestampMonotonic,Result,NextElapseUSecRealtime,NextElapseUSecMonotonic,"
-    "SourcePath"
+    "SourcePath,Restart,Before"
 )
 SESSIONS = re.compile(
     r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
@@ -137,6 +147,7 @@ def _parse_unit(shown: Mapping[str, str], clock: _HostTime) -> SystemdUnit:
         attempt_s=clock.age_s(shown, "InactiveExit") if has_failed else None,
         next_s=clock.next_s(shown),
         quadlet=source if source.endswith((".container", ".kube", ".pod")) else "",
+        restart=shown.get("Restart", ""),
         skipped=checked and shown.get("ConditionResult") == "no",
         is_invalid=shown["LoadState"] in ("bad-setting", "error"),
         local=shown.get("FragmentPath", "").startswith("/etc/"),
@@ -150,6 +161,15 @@ def _parse_packages(text: str) -> dict[str, str]:
     """Map unit files to their packages, from the matching lines of dpkg's file lists."""
     files = re.findall(r"([^/:]+)(?::\w+)?\.list:\S*/(\S+)", text)
     return {unit: package for package, unit in files}
+
+
+def _parse_setup_units(files: str, units: Sequence[Mapping[str, str]]) -> tuple[str, ...]:
+    """Return the services that have a setup command in one of ``files``, or are ordered early."""
+    names = set(re.findall(r"/system/([^/ ]+\.service)", files))
+    for unit in units:
+        if unit["Id"].endswith(".service") and sets_up_host((), listed_units(unit, "Before")):
+            names.add(unit["Id"])
+    return tuple(sorted(names))
 
 
 def _parse_units(lines: Lines) -> SystemdState:
@@ -168,6 +188,7 @@ def _parse_units(lines: Lines) -> SystemdState:
         first_boot_only=tuple(manager.get("FirstBootOnly", "").split()),
         stamped=tuple(manager.get("Stamped", "").split()),
         packages=_parse_packages(manager.get("Packages", "")),
+        setup_units=_parse_setup_units(manager.get("SetupFiles", ""), shown),
         units={
             it["Id"]: _parse_unit(it, clock)
             for it in shown
@@ -287,7 +308,7 @@ def _compare_units(
         now = _find_renamed_unit(name, old, new)
         if now is None and comparison.rebooted and _is_users_transient_timer(name, was):
             text = f"{name} is gone: it was created with systemd-run, which a boot does not repeat"
-            fix = "if it is still needed, create a timer file for it and enable that"
+            fix = Fix.advice("if it is still needed, create a timer file for it and enable that")
             comparison.add_warning("units", text, name, fix=fix)
         if (now and now.active != "inactive") or not should_stay_active(name, old):
             continue
@@ -302,7 +323,7 @@ def _compare_units(
         elif now is None and installed and not after.booting and _starts_in_every_boot(was):
             # systemd keeps a unit loaded for as long as a loaded target wants it.
             text = f"{name} no longer runs: its unit file is no longer enabled"
-            fix = f"systemctl enable --now -- {shlex.quote(name)}"
+            fix = _enable_fix(comparison, name)
             comparison.add_missing("units", text, fix, name, final=True)
         elif lasting or not _is_unrequested(was, now):
             _add_inactive_unit(comparison, name, was, now, _disabled_starter(was, old, new))
@@ -332,6 +353,18 @@ def _disabled_starter(
     return was.wanted_by[0] if was.wanted_by and all(map(is_off, was.wanted_by)) else ""
 
 
+def _enable_fix(comparison: HostStateChangesBuilder, name: str, file_state: str = "") -> Fix:
+    """Return the fix that starts a unit now and at boot, given its ``UnitFileState``."""
+    if not is_ordinary_in(name, comparison.before, comparison.after):
+        actions = {"static": "add an [Install] section and enable", "masked": "unmask and enable"}
+        return console_advice(actions.get(file_state, "enable"), name)
+    if file_state == "static":
+        is_system_unit = name in system_units(comparison.before)
+        target = "multi-user.target" if is_system_unit else "default.target"
+        return chain(add_to_boot(name, target), start_units(name))
+    return chain(unmask_units(name) if file_state == "masked" else "", enable_units(name, now=True))
+
+
 def _add_inactive_unit(
     comparison: HostStateChangesBuilder,
     name: str,
@@ -340,24 +373,21 @@ def _add_inactive_unit(
     starter: str,
 ) -> None:
     """Record a unit that should be active. One that has not run in this boot may still start."""
-    file, quoted = (now or was).file, shlex.quote(name)
+    file = (now or was).file
     ended_s = now.ended_s if now else None
     is_final, is_preventive = ended_s is not None and name.endswith(".service"), True
     if file == "static" and was.local and not was.wanted_by:
         text = f"{name} no longer runs: its unit file has no [Install] section"
-        operand = quote_units(name)
-        fix = f"systemctl add-wants multi-user.target {operand} && systemctl start {operand}"
+        fix = _enable_fix(comparison, name, file)
     elif file == "generated" and was.quadlet and not (now or was).wanted_by:
         text, is_final = f"{name} no longer runs: {was.quadlet} has no WantedBy=", True
-        install = append_lines_command(was.quadlet, "[Install]", "WantedBy=default.target")
-        fix = chain(install, DAEMON_RELOAD_COMMAND, f"systemctl start -- {quoted}")
+        fix = Fix.advice(f"add an [Install] section with WantedBy=default.target to {was.quadlet}")
     elif file in ("disabled", "masked") or (file == "enabled-runtime" and not (now or starter)):
         text, is_final = f"{name} no longer runs: its unit file is {file}", True
-        unmask = f"systemctl unmask -- {quoted}" if file == "masked" else ""
-        fix = chain(unmask, f"systemctl enable --now -- {quoted}")
+        fix = _enable_fix(comparison, name, file)
     elif starter:
         text, is_final = f"{name} no longer runs: {starter} starts it, and is disabled", True
-        fix = f"systemctl enable --now -- {shlex.quote(starter)}"
+        fix = _enable_fix(comparison, starter)
     else:
         text = f"{name} {'is no longer mounted' if name.endswith('.mount') else 'no longer runs'}"
         fix, is_preventive = status_command(name), False
@@ -432,7 +462,9 @@ def _check_unit_health(
         comparison.add_missing(
             "units",
             f"{name} is active but never fires: it needs a first trigger, such as OnBootSec=",
-            f"systemctl edit {quote_units(name)}",
+            Fix.advice(
+                "add OnBootSec= to its [Timer] section", f"systemctl cat {quote_units(name)}"
+            ),
             name,
         )
     elif _is_looping(unit, earlier, span_s):
@@ -462,10 +494,9 @@ def _compare_user_units(
     new: Mapping[str, SystemdState],
 ) -> None:
     for user, was in old.items():
-        name = shlex.quote(user)
         if user not in new:
             text = f"the services of the user {user} no longer run"
-            fix = f"loginctl enable-linger {name}"
+            fix = enable_linger(user)
             comparison.add_missing("user_units", text, fix, user, fix_is_preventive=True)
             continue
         own = HostStateChangesBuilder(comparison.before, comparison.after, comparison.rules)
@@ -478,13 +509,12 @@ def _compare_user_units(
             (own.warnings, comparison.warnings),
         ):
             for problem in found:
-                is_advice = problem.fix.startswith("if ")
                 update = {
                     "part": "user_units",
                     "text": f"{problem.text} (a unit of the user {user})",
                     "subject": f"{user}/{problem.subject}",
                     "owner": problem.subject,
-                    "fix": problem.fix if is_advice else as_user(name, problem.fix),
+                    "fix": as_user(user, Fix.parse(problem.fix)),
                 }
                 kept.append(problem.model_copy(update=update))
 
@@ -503,6 +533,7 @@ def lacks_systemd(output: HostScriptOutput) -> bool:
 
 def _units_section(selection: str = "") -> ScriptSection:
     script = _SH("units") + selection + _SH("show", PROPERTIES=_PROPERTIES)
+    script = _SH("setup_units", SETUP_COMMAND=shlex.quote(SETUP_COMMAND)) + script
     if not selection:
         script = _SH("packages") + script
     return shell_section("units", 60, script, source="systemctl show")

@@ -8,6 +8,19 @@ lists=$(grep -lsE 'systemd|invoke-rc' /var/lib/dpkg/info/*.p*rm | sed -n 's/[a-z
 [ -z "$lists" ] || [ ! -d /run/systemd/system ] ||
     printf 'Packages=%s\n' "$(LC_ALL=C grep -sHE '/systemd/system/[^/]+\.(service|socket|timer|path)$' $lists | tr '\n' ' ')"
 
+#: setup_units
+# Commands may contain secrets, so only file names are printed. Scripts elsewhere may be on a dead share.
+setup=@SETUP_COMMAND@
+set -- /etc/systemd/system/*.service /etc/systemd/system/*.service.d/*.conf
+printf 'SetupFiles=%s\n' "$({
+    grep -lsE "^(Exec|[[:space:]])[^#]*($setup)" "$@"
+    grep -sHoE '^Exec[A-Za-z]+=[-+!@:]*([a-z/]*sh )?/(usr/local|etc|root)/[^ ]+' "$@" |
+        while IFS=: read -r file command; do
+            script=${command##* }; script=/${script#*/}
+            [ -f "$script" ] && grep -qsIE "^[^#]*($setup)" "$script" && printf '%s\n' "$file"
+        done
+} | tr '\n' ' ')"
+
 #: units
 [ -d /run/systemd/system ] || { echo Systemd=no; echo 'unknown the system does not run systemd'; exit 0; }
 TZ=UTC; export TZ

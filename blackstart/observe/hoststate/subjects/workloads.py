@@ -8,6 +8,8 @@ from typing import Any
 
 from blackstart.drivers.kubectl import find_kubectl
 from blackstart.drivers.sections import ShellScriptFile, shell_section
+from blackstart.model.repairs.workloads import uncordon_node
+from blackstart.model.results.fixes import Fix
 from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
@@ -113,7 +115,7 @@ class _KubernetesDetails:
         fields: dict[str, Any] = {"kind": NODE, "external": name != self.old.node}
         if successor := self._successor(name, was):
             text = f"{start} was renamed to {successor}, and its pods and volumes keep the old name"
-            fix = f"on {successor}: restore the hostname {name}, or set node-name to it"
+            fix = Fix.advice(f"restore the hostname {name}, or set node-name to it").on(successor)
             fields |= {"after": "renamed", "final": True}
         elif now is None and may_be_deliberate(self.comparison) and name != self.old.node:
             self.comparison.add_change(PART, f"{start} was deleted", f"node/{name}", kind=NODE)
@@ -125,7 +127,8 @@ class _KubernetesDetails:
             fields["after"] = "NotReady"
         elif now is not None and now.is_cordoned and not was.is_cordoned:
             text = f"{start} is cordoned, so it accepts no pods"
-            fix, fields["after"] = self.new.command(f"uncordon {name}"), "cordoned"
+            fix = self.new.on_server(uncordon_node(self.new.kubectl, name))
+            fields["after"] = "cordoned"
         else:
             return
         self.comparison.add_missing(PART, text, fix, f"node/{name}", before="Ready", **fields)

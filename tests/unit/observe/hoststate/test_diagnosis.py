@@ -1,14 +1,12 @@
 """Each loss of a boot is joined with its cause, and gets a fix only if that lasts."""
 
-import subprocess
 from types import SimpleNamespace
 
 import pytest
-import yaml
 
-from blackstart.model.results.fixes import is_repair
+from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
-from blackstart.observe.hoststate.agent.compose import restart_policy_edit
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.logs import messages
@@ -27,24 +25,12 @@ from blackstart.observe.hoststate.model import (
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
 from tests.support.states.behaviour_states import APP, host, service
-from tests.support.states.host_states import address, database, page, rules
+from tests.support.states.host_states import address, database, page
 from tests.support.states.subject_cases import engines, unit, units
 from tests.support.verify.scripted_host import VirtualTime
 
-FAILED = unit("failed", "failed")
-COMPOSE = """services:
-    db:
-        restart: "no"
-
-    web:  # the site
-        environment:
-            restart: kept
-# a comment
-        restart: on-failure
-    cache: {image: redis}
-volumes:
-    web:
-        external: true"""
+SAVE_RULES = FixKind("save-rules", Proof.CASE, saves_live_state=True)
+FAILED = unit("failed", "failed", restart="no")
 
 
 def diagnose(had, has, *log, checks=(), owner=APP):
@@ -79,7 +65,6 @@ def test_rival_on_a_port_is_disabled_only_if_it_did_not_run_before(ran_before):
 @pytest.mark.parametrize(
     ("line", "repair"),
     [
-        ("/var/run/app/app.pid: No such file or directory", "'d /run/app 0755 www -'"),
         ("cannot connect to /run/db/db.sock: No such file or directory", None),
         ("bind to 192.0.2.7:80: Cannot assign requested address", "Restart=on-failure"),
         ("bind to 192.0.2.8:80: Cannot assign requested address", None),
@@ -95,10 +80,11 @@ def test_log_line_leads_to_a_repair_only_if_the_state_agrees(line, repair):
 @pytest.mark.parametrize(
     ("item", "earlier", "fix"),
     [
-        (APP, "useradd www", f"useradd www && systemctl restart {APP}"),
-        (APP, "correct the file", "correct the file"),
-        (APP, "cp /proc/7/exe /opt/app", f"systemctl status -- {APP}"),
-        ("other.service", "useradd www", f"systemctl status -- {APP}"),
+        (APP, Fix.parse("useradd www"), f"useradd www && systemctl restart {APP}"),
+        (APP, Fix.advice("correct the file"), "correct the file"),
+        (APP, SAVE_RULES.fix("keep-rules"), f"systemctl status -- {APP}"),
+        pytest.param(APP, "useradd www", f"systemctl status -- {APP}", id="stored without data"),
+        ("other.service", Fix.parse("useradd www"), f"systemctl status -- {APP}"),
     ],
 )
 def test_loss_repeats_the_check_that_predicted_it(item, earlier, fix):
@@ -111,7 +97,6 @@ def test_loss_repeats_the_check_that_predicted_it(item, earlier, fix):
     ("fields", "part"),
     [
         ({}, "systemctl enable podman-restart.service && podman start web"),
-        ({"restart": "no"}, "systemctl enable --now container-web.service"),
         ({"user": "bob"}, "loginctl enable-linger bob"),
     ],
 )
@@ -143,27 +128,28 @@ def test_cron_job_for_an_empty_directory_is_not_awaited(tmp_path):
     assert not _does_nothing(entry)
 
 
-def test_command_that_a_boot_would_undo_is_no_fix():
+def test_missing_file_does_not_prove_that_its_directory_is_missing():
+    line = "app: FileNotFoundError: [Errno 2] No such file or directory: '/var/log/redis/slow.log'"
+    loss = diagnose({}, units({APP: FAILED}), line)
+    assert "nothing creates" not in loss.reason
+    assert loss.problem.fix.data.command_line == "ls -ld /var/log/redis"
+
+
+def test_module_that_is_no_longer_loaded_points_to_the_log_of_its_loader():
     had = KernelModules(loaded={"tun": KernelModule()}, wanted=("tun",), available=("tun",))
     loss = diagnose({"modules": had}, {"modules": had.model_copy(update={"loaded": {}})})
-    assert loss.problem.fix == "this helps only until the next boot: modprobe tun"
+    assert loss.problem.fix == "journalctl -b -u systemd-modules-load.service"
 
 
-@pytest.mark.parametrize(("age_s", "has_fix"), [(40, True), (60, False)])
-def test_flush_is_blamed_on_a_firewall_unit_only_if_that_ran_after_docker(age_s, has_fix):
+@pytest.mark.parametrize(("age_s", "is_blamed"), [(40, True), (60, False)])
+def test_flush_is_blamed_on_a_firewall_unit_only_if_that_ran_after_docker(age_s, is_blamed):
     loader = unit(sub="exited", type="oneshot", age_s=age_s)
     now = units({APP: unit(), "docker.service": unit(age_s=50), "nftables.service": loader})
     loss = diagnose(
         {"firewall": FirewallState(nat_of=("Docker",))}, {"firewall": FirewallState()} | now
     )
-    assert is_repair(loss.problem.fix) is ("nftables.service" in loss.reason) is has_fix
-
-
-def test_nat_rule_is_saved_with_the_program_that_loads_the_rules():
-    rule = "-A POSTROUTING -o eth0 -j MASQUERADE"
-    now = units({APP: unit(), "netfilter-persistent.service": unit(sub="exited")})
-    loss = diagnose(rules(rule, table="nat"), rules(table="nat") | now)
-    assert loss.problem.fix == f"iptables -t nat {rule} && netfilter-persistent save"
+    assert ("nftables.service" in loss.reason) is is_blamed
+    assert not is_repair(loss.problem.fix)
 
 
 def test_heading_in_a_containers_log_is_quoted_with_the_lines_below_it():
@@ -201,22 +187,6 @@ def test_error_page_follows_from_the_lost_database_that_its_log_names(error, cau
     web = service(log=[(f"PHP Fatal error: Uncaught {error}", 99)])
     after = host({"nginx.service": web}, "second", **page(500))
     assert len(assess("nas", before, after).losses) == causes
-
-
-def test_edits_of_a_compose_file_change_only_the_restart_policies(tmp_path):
-    file = tmp_path / "my compose.yml"
-    file.write_text(COMPOSE)
-    labels = {"com.docker.compose.project.config_files": str(file)}
-    *edits, in_flow_style = (
-        restart_policy_edit(labels | {"com.docker.compose.service": name})
-        for name in ("db", "web", "cache")
-    )
-    subprocess.run(["sh", "-ec", "; ".join(edits)], check=True)
-    expected = yaml.safe_load(COMPOSE)
-    for name in ("db", "web"):
-        expected["services"][name]["restart"] = "unless-stopped"
-    assert (yaml.safe_load(file.read_text()), in_flow_style) == (expected, "")
-    assert all(map(is_repair, edits))
 
 
 def test_flush_of_dockers_rules_is_its_own_cause_and_is_not_awaited():

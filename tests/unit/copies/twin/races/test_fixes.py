@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.copies.twin.races.fixes import UNITS, propose_fixes
+from blackstart.copies.twin.races.fixes import propose_fixes
 from blackstart.copies.twin.races.model import (
     DelayableDependency,
     DependencyProviderKind,
@@ -19,6 +19,7 @@ EXITED, STILL_RUNS = (
     DependentServiceFailure("failed", gave_up_s=1),
     DependentServiceFailure("not connected"),
 )
+UNITS = "/etc/systemd/system"
 WEB, DB = "container shop/web", "container shop/db"
 
 
@@ -52,14 +53,13 @@ def shop():
     return with_provider(
         topology,
         DB,
-        DelayableDependency(DependencyProviderKind.DATABASE, "test $(ready) | grep -q ."),
+        DelayableDependency(DependencyProviderKind.DATABASE, is_silent=True),
     )
 
 
 def test_fix_adds_wants_and_after_for_a_dependency_that_reports_readiness(paste):
-    assert paste(propose_fixes(home(), APP, REDIS, EXITED)[0]) == {
-        "app.service.d/after-redis.conf": ["[Unit]", f"Wants={REDIS}", f"After={REDIS}"]
-    }
+    (lines,) = paste(propose_fixes(home(), APP, REDIS, EXITED)[0]).values()
+    assert lines == ["[Unit]", f"Wants={REDIS}", f"After={REDIS}"]
 
 
 def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
@@ -67,27 +67,30 @@ def test_fix_command_preserves_an_escaped_mount_unit_name_in_the_shell(paste):
         home(), r"mnt-my\x20disk.mount", DelayableDependency(DependencyProviderKind.MOUNT)
     )
     (lines,) = paste(propose_fixes(topology, APP, r"mnt-my\x20disk.mount", EXITED)[0]).values()
-    assert r"Requires=mnt-my\x20disk.mount" in lines
+    assert r"Wants=mnt-my\x20disk.mount" in lines
 
 
-def test_fix_makes_a_server_wait_until_the_ip_it_binds_is_assigned(paste):
-    files = paste(propose_fixes(home(addresses={APP: "192.0.2.10"}), APP, NETWORK, EXITED)[0])
-    assert "until ip -o address show to 192.0.2.10" in files["wait-for-192.0.2.10.service"][-1]
-    assert "After=wait-for-192.0.2.10.service" in files["app.service.d/after-192.0.2.10.conf"]
+def test_server_first_waits_for_the_network_and_otherwise_retries(paste):
+    order, retry = propose_fixes(home(), APP, NETWORK, EXITED)
+    assert "After=network-online.target" in order.command
+    (lines,) = paste(retry).values()
+    assert "Restart=always" in lines
 
 
 def test_fix_orders_docker_after_a_container_mount_with_wants_rather_than_requires(paste):
-    files = paste(propose_fixes(shop(), WEB, DISK, STILL_RUNS)[0])
-    assert files["docker.service.d/after-mnt-data.conf"][1:] == [f"Wants={DISK}", f"After={DISK}"]
+    ((file, lines),) = paste(propose_fixes(shop(), WEB, DISK, STILL_RUNS)[0]).items()
+    assert file.startswith("docker.service.d/")
+    assert lines[1:] == [f"Wants={DISK}", f"After={DISK}"]
 
 
-def test_fix_restarts_a_container_once_the_container_it_depends_on_is_ready(paste):
-    (fix,) = propose_fixes(shop(), WEB, DB, STILL_RUNS)
-    (lines,) = paste(fix).values()
-    assert [line for line in lines if line.startswith("ExecStart")] == [
-        'ExecStart=/bin/sh -c "until test $$(ready) | grep -q .; do sleep 2; done"',
-        "ExecStart=docker restart shop-web-1",
-    ]
+def test_no_fix_is_proposed_between_containers_or_for_a_setup_unit():
+    assert propose_fixes(shop(), WEB, DB, STILL_RUNS) == ()
+    assert propose_fixes(home(setup_units={APP}), APP, REDIS, EXITED) == ()
+
+
+def test_job_is_ordered_but_never_repeated():
+    (fix,) = propose_fixes(home(oneshots={APP}), APP, REDIS, EXITED)
+    assert fix.command.data.kinds == ("start-after",)
 
 
 def test_fix_is_a_restart_policy_if_ordering_would_create_a_cycle():

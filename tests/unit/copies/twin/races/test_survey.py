@@ -84,8 +84,8 @@ def test_race_survey_lists_potential_boot_dependencies_even_if_no_service_is_see
 def test_port_or_container_name_in_a_service_config_counts_as_a_dependency():
     topology = survey({("ports", APP): ["8100"], ("names", "/shop-web"): ["db"]})
     assert topology.uses == {(APP, REDIS), (APP, API), ("container shop/web", "container shop/db")}
-    assert "sport = :8100" in topology.providers[API].ready_test
-    assert topology.providers[REDIS].ready_test == ""
+    assert topology.providers[API].is_silent
+    assert not topology.providers[REDIS].is_silent
 
 
 def test_remote_and_stopped_dependencies_are_listed_as_not_tested_for_races():

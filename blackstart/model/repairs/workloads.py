@@ -1,0 +1,25 @@
+"""Fixes for the nodes and workloads of Kubernetes."""
+
+from __future__ import annotations
+
+from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fixes import Fix, FixEffect
+
+UNCORDON_NODE = FixKind("uncordon-node", Proof.EXEMPT)
+RESTART_WORKLOAD = FixKind("restart-workload", Proof.EXEMPT, FixEffect.TEMPORARY)
+
+
+def kubectl_needs_root(kubectl: str) -> bool:
+    """Return whether this form of kubectl, such as ``k3s kubectl``, uses root's credentials."""
+    return kubectl != "kubectl"
+
+
+def uncordon_node(kubectl: str, node: str) -> Fix:
+    """Return the fix that lets a node accept pods again."""
+    return UNCORDON_NODE.fix(f"{kubectl} uncordon {node}", needs_root=kubectl_needs_root(kubectl))
+
+
+def restart_workload(kubectl: str, namespace: str, workload: str) -> Fix:
+    """Return the fix that replaces the pods of a workload, given as ``KIND/NAME``."""
+    command = f"{kubectl} -n {namespace} rollout restart {workload}"
+    return RESTART_WORKLOAD.fix(command, needs_root=kubectl_needs_root(kubectl))

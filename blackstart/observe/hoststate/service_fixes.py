@@ -1,0 +1,56 @@
+"""Choose between a command and advice for a service, by what two states show about it."""
+
+from __future__ import annotations
+
+import re
+
+from blackstart.model.repairs.drop_ins import retry_start
+from blackstart.model.repairs.units import as_user, console_advice, is_ordinary, restart_units
+from blackstart.model.results.fixes import Fix
+from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import HostState, SystemdUnit
+
+
+def system_units(state: HostState) -> dict[str, SystemdUnit]:
+    """Return the loaded units of the system; none if they could not be read."""
+    return state.units.value.units if state.units.value else {}
+
+
+def is_ordinary_in(name: str, *states: HostState) -> bool:
+    """Return whether a unit, and each that it triggers, is an ordinary service in all states."""
+    names, setup_units = {name}, set[str]()
+    for systemd in filter(None, (state.units.value for state in states)):
+        setup_units.update(systemd.setup_units)
+        if name in systemd.units:
+            names.update(systemd.units[name].triggers)
+    templates = {re.sub(r"@.*\.", "@.", unit) for unit in names}
+    return all(map(is_ordinary, names)) and setup_units.isdisjoint(names | templates)
+
+
+def restart_fix(owner: str, before: HostState, after: HostState) -> Fix:
+    """Return the fix that restarts a unit of the system or of a user, or ``container KEY``."""
+    comparison = HostStateChangesBuilder(before, after)
+    if owner.startswith("container "):
+        return comparison.container_command(owner, "restart")
+    if comparison.is_user_unit(owner):
+        managers = before.user_units.value or {}
+        users = [user for user, manager in managers.items() if owner in manager.units]
+        if len(users) == 1:
+            return as_user(users[0], restart_units(owner))
+        return Fix.advice(f"the user who runs {owner} must restart it")
+    if not is_ordinary_in(owner, before, after):
+        return console_advice("restart", owner)
+    return restart_units(owner)
+
+
+def retry_fix(service: str, before: HostState, after: HostState) -> Fix:
+    """Return the fix that makes a daemon retry its start, or advice for any other service."""
+    old, new = system_units(before).get(service), system_units(after).get(service)
+    if old is None or new is None or not is_ordinary_in(service, before, after):
+        return retry_start(service)
+    is_scheduled = any(
+        service in unit.triggers and not name.endswith(".socket")
+        for name, unit in system_units(after).items()
+    )
+    is_daemon = old.sub == "running" and new.type != "oneshot" and not is_scheduled
+    return retry_start(service, policy=new.restart, is_daemon=is_daemon)

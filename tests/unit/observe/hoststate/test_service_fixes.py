@@ -1,0 +1,170 @@
+"""The fix of a lost service depends on what the service does, and not on words in its name."""
+
+import shlex
+import subprocess
+
+import pytest
+
+from blackstart.drivers.sections import ShellScriptFile
+from blackstart.model.repairs.drop_ins import start_after, wait_for_mounts
+from blackstart.model.repairs.units import SETUP_COMMAND, disable_units, is_ordinary
+from blackstart.model.results.fixes import Fix, for_pasting, label_of
+from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.model import ContainerState, ScheduledJobFiles
+from blackstart.observe.hoststate.service_fixes import retry_fix
+from blackstart.observe.hoststate.subjects import units as units_topic
+from tests.support.states.host_states import state
+from tests.support.states.hypervisor_states import container, node, rebooted
+from tests.support.states.subject_cases import boot, engines, parse, unit, units
+
+APP = "app.service"
+DISABLED = unit("inactive", "dead", "disabled")
+FAILED = unit("failed", "failed")
+
+
+def system_unit(name, now):
+    return units({name: unit()}), units({name: now})
+
+
+def user_unit(name, now):
+    return tuple({"user_units": {"bob": parts["units"]}} for parts in system_unit(name, now))
+
+
+def docker(name, policy):
+    fields = {"name": name, "image": "web", "image_id": "1", "restart": policy}
+    return tuple(
+        {"containers": {name: ContainerState(status=status, **fields)}}
+        for status in ("running", "exited")
+    )
+
+
+def podman(name, **fields):
+    running = engines(**{name: {"engine": "podman", **fields}})
+    return {"podman": {name: ""}, **running}, {"podman": {}, "engines": {}}
+
+
+def fix_of_loss(had, has, *, in_guest=False):
+    before, after = state(**boot("first") | had), state(**boot("second") | has)
+    if in_guest:
+        before, after = node(container(), inside=before), rebooted(container(), inside=after)
+    (loss,) = with_diagnoses(assess("nas", before, after)).losses
+    return Fix.parse(loss.problem.fix_on("nas"))
+
+
+LOSSES = {
+    "disabled service": ("fix", lambda name: system_unit(f"{name}.service", DISABLED)),
+    "disabled timer": ("fix", lambda name: system_unit(f"{name}.timer", DISABLED)),
+    "failed service": ("inspect", lambda name: system_unit(f"{name}.service", FAILED)),
+    "disabled user unit": ("fix", lambda name: user_unit(f"{name}.service", DISABLED)),
+    "failed user unit": ("inspect", lambda name: user_unit(f"{name}.service", FAILED)),
+    "Docker without a policy": ("fix", lambda name: docker(name, "no")),
+    "Docker with a policy": ("inspect", lambda name: docker(name, "always")),
+    "Podman": ("fix", lambda name: podman(name, restart="always")),
+    "rootless Podman": ("fix", lambda name: podman(name, restart="always", user="bob")),
+    "log of rootless Podman": ("inspect", lambda name: podman(name, user="bob")),
+}
+
+
+@pytest.mark.parametrize("in_guest", [False, True], ids=["host", "guest"])
+@pytest.mark.parametrize("name", ["restic-prune", "promote", "it", "my-systemctl"])
+@pytest.mark.parametrize(("label", "states"), LOSSES.values(), ids=LOSSES)
+def test_renaming_changes_neither_label_nor_sudo_nor_pasteable_form(label, states, name, in_guest):
+    usual = fix_of_loss(*states("wiki"), in_guest=in_guest)
+    renamed = fix_of_loss(*states(name), in_guest=in_guest)
+    assert label_of(renamed) == label_of(usual) == label
+    line = for_pasting(renamed.with_sudo())
+    assert line == for_pasting(usual.with_sudo()).replace("wiki", name)
+    assert line.startswith("sudo ")
+
+
+@pytest.mark.parametrize("in_script", [False, True], ids=["unit", "script"])
+@pytest.mark.parametrize(
+    ("command", "is_setup"),
+    [
+        ("/sbin/iptables-restore /etc/rules", True),
+        ("sh -c 'sleep 1;ip route add default dev eth1'", True),
+        ("mount.nfs nas:/films /mnt", True),
+        ("docker run --ip 10.0.0.2 --mount src=a,dst=/a web", False),
+        ("gzip /srv/dump", False),
+    ],
+)
+def test_setup_unit_is_recognised_by_its_commands(tmp_path, command, is_setup, in_script):
+    directory = tmp_path / "etc/systemd/system"
+    directory.mkdir(parents=True)
+    (tmp_path / "start").write_text(f"{command}\n")
+    line = f"-/bin/sh {tmp_path}/start" if in_script else command
+    (directory / APP).write_text(f"Description=mount helper\nExecStart={line}\n")
+    script = ShellScriptFile(units_topic.__file__)(
+        "setup_units", SETUP_COMMAND=shlex.quote(SETUP_COMMAND)
+    )
+    script = script.replace("/etc/systemd/system", str(directory))
+    script = script.replace("/(usr/local|etc|root)", str(tmp_path))
+    output = subprocess.check_output(["sh", "-c", script], text=True)
+    early = ("Id=early.service", "LoadState=loaded", "ActiveState=active", "SubState=exited")
+    lines = (
+        output.strip(),
+        "Now=1",
+        "SystemState=running",
+        "",
+        *early,
+        "Before=network-pre.target",
+    )
+    setup_units = parse(units_topic.UNITS, *lines).setup_units
+    assert setup_units == ((APP, "early.service") if is_setup else ("early.service",))
+    assert is_ordinary(APP, [command]) is not is_setup
+
+
+@pytest.mark.parametrize(
+    "name", [APP, "app.timer", "tunnel@home.service", "wg-quick@wg0.service", "nftables.service"]
+)
+def test_disabled_setup_unit_and_its_trigger_get_no_command(name):
+    was = unit(triggers=(APP,) if name == "app.timer" else ())
+    had = units({name: was}, setup_units=(APP, "tunnel@.service"))
+    assert fix_of_loss(had, units({name: DISABLED})).data.commands == ()
+
+
+@pytest.mark.parametrize(
+    "name", ["ssh.service", "ssh.socket", "tailscaled.service", "user@0.service"]
+)
+def test_what_a_login_needs_is_neither_disabled_nor_delayed(name):
+    assert disable_units(name, now=True).data.commands == ()
+    assert start_after(name, "db.service", predecessors=()).data.commands == ()
+
+
+@pytest.mark.parametrize(
+    ("fields", "setting"),
+    [
+        ({"restart": "no"}, "Restart=on-failure"),
+        ({"restart": "always"}, "Restart=always"),
+        ({"restart": "on-success"}, "Restart=always"),
+        ({"restart": "no", "type": "oneshot"}, ""),
+        ({}, ""),
+    ],
+)
+def test_retry_neither_weakens_a_policy_nor_repeats_a_job(fields, setting):
+    before, after = (
+        state(**parts) for parts in system_unit(APP, unit("failed", "failed", **fields))
+    )
+    line = retry_fix(APP, before, after).data.command_line
+    assert setting in line if setting else not line
+
+
+def test_docker_waits_for_a_mount_without_requiring_it_or_creating_a_cycle():
+    fix = wait_for_mounts("docker.service", "/srv", predecessors=())
+    assert "'[Unit]' Wants=srv.mount After=srv.mount >" in fix
+    assert not wait_for_mounts(APP, "/srv", predecessors=[APP]).data.commands
+
+
+def test_compose_file_is_not_edited_even_if_a_stored_state_has_that_command():
+    had, has = docker("wiki/web", "no")
+    fix = fix_of_loss(had | engines(**{"wiki/web": {"compose_edit": "sed -i x file"}}), has)
+    assert [command.text.split()[0] for command in fix.data.commands] == ["docker", "docker"]
+
+
+def test_stored_command_for_a_crontab_is_not_printed():
+    had, has = (
+        {"jobs": {"/etc/crontab": ScheduledJobFiles(obstacles=obstacles)}}
+        for obstacles in ({}, {"cron rejects the file's owner": "chown root /etc/crontab"})
+    )
+    assert "chown" not in fix_of_loss(had, has)
