@@ -29,6 +29,14 @@ def _validate_url(text: str) -> str:
     return text.rstrip("/")
 
 
+def _validate_user(text: str) -> str:
+    if not text or ":" in text or not text.isprintable():  # RFC 7617, section 2
+        raise ValueError(
+            "this is not a user name; write it without a colon, and put the password in `auth:`"
+        )
+    return text
+
+
 class MonitorServer(InventorySection):
     """A monitoring server that needs a login, or that blackstart cannot find by itself."""
 
@@ -38,7 +46,7 @@ class MonitorServer(InventorySection):
     """The node or guest that sends the requests. Without it, this computer sends them."""
     url: Annotated[str, AfterValidator(_validate_url)] | None = None
     """The base URL, with any route prefix. Without it, the server's process on `host` is used."""
-    user: Label | None = None
+    user: Annotated[str, AfterValidator(_validate_user)] | None = None
     """The user for HTTP basic authentication."""
     auth: Reference | None = None
     """A reference to that user's password. Without `user`: a bearer token, or Uptime Kuma's API

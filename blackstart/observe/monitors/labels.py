@@ -14,6 +14,8 @@ from blackstart.runtime.redaction import mask_log_line
 Labels = Mapping[str, str]
 MAX_TEXT = 200
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
+KUMA_TYPES_WITHOUT_HOST = ("dns", "docker", "group", "push")
+"""Uptime Kuma's monitors that do not export their server. For DNS it exports the queried name."""
 _MAX_INPUT = 4000
 _LOGIN = re.compile(r"(?<=://)[^\s\"]*@|(?<![^\s\"'=(])[^\s\"'=(:/]*:(?!//)[^\s\"]*@")
 _QUERY = re.compile(r"(?<=\S)[?#][^\s\"]+")

@@ -10,11 +10,13 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import datetime
 from itertools import pairwise
+from statistics import median_low
 from typing import Any
 from urllib.parse import parse_qs, urlencode
 
 from blackstart.observe.monitors import promql
 from blackstart.observe.monitors.labels import (
+    KUMA_TYPES_WITHOUT_HOST,
     LOOPBACK,
     Labels,
     clean,
@@ -35,6 +37,8 @@ from blackstart.runtime.redaction import without_secrets
 
 Json = dict[str, Any]
 MIN_HISTORY_S, MAX_HISTORY_S = 600, 3600
+REMOTE_DELAY_S = 60.0
+"""How late a sample may arrive through remote write or federation."""
 CRITICAL = ("critical", "crit", "page", "emergency", "fatal", "disaster")
 _HOST_LABELS = ("host", "hostname", "node", "nodename", "monitor_hostname", "monitor_url")
 _SELECTOR_LABEL = "blackstart_selector"
@@ -88,6 +92,21 @@ def _job_and_instance(labels: Labels) -> tuple[str, str]:
     return labels.get("job", ""), labels.get("instance", "")
 
 
+def _named_hosts(labels: Labels) -> list[str]:
+    """Return the hosts in a series' labels, other than that of its ``instance``."""
+    names = ["exported_instance", *_HOST_LABELS]
+    if labels.get("monitor_type") in KUMA_TYPES_WITHOUT_HOST:
+        names = [name for name in names if not name.startswith("monitor_")]
+    hosts = hosts_in(*(labels.get(name, "") for name in names))
+    return [host for host in hosts if host not in LOOPBACK]
+
+
+def _probed_endpoint(target: Json) -> str:
+    """Return the endpoint that a target's exporter is asked to test, if there is one."""
+    url: str = target["scrapeUrl"]
+    return parse_qs(url.partition("?")[2]).get("target", [""])[0]
+
+
 class _PrometheusReplyParser:
     """Converts the replies of one read. ``offset_s`` corrects the server's clock."""
 
@@ -104,11 +123,12 @@ class _PrometheusReplyParser:
         self._targets: dict[tuple[str, str | None], list[tuple[Labels, MonitorCheck]]] = (
             defaultdict(list)
         )
-        for target in data["targets"]["activeTargets"] or ():
-            labels, check = target["labels"], self._check(target)
-            self.checks[check.check] = check
-            for key in ("job", "instance"):
-                self._targets[key, labels.get(key)].append((labels, check))
+        targets = data["targets"]["activeTargets"] or []
+        probes, without_target = self._assign_probes(targets)
+        for target, own_probes in zip(targets, probes, strict=True):
+            self._add_check(target["labels"], self._check(target, own_probes))
+        for series in without_target:
+            self._add_probe_without_target(series)
         self._rules = [
             (group, rule) for group in data["rules"]["groups"] for rule in group["rules"]
         ]
@@ -116,21 +136,91 @@ class _PrometheusReplyParser:
     def _time(self, text: str) -> float:
         return max(datetime.fromisoformat(text).timestamp() + self.offset_s, 0.0)
 
+    def _add_check(self, labels: Labels, check: MonitorCheck) -> None:
+        self.checks[check.check] = check
+        for key in ("job", "instance"):
+            self._targets[key, labels.get(key)].append((labels, check))
+
+    def _select(self, labels: Labels, metric: str) -> list[Json]:
+        """Return the series of a metric whose labels agree with these."""
+        wanted = {**labels, "__name__": metric}
+        return [
+            series
+            for series in self._series[_job_and_instance(labels)]
+            if all(series["metric"].get(key, value) == value for key, value in wanted.items())
+        ]
+
+    def _samples(self, *selected: Json) -> dict[float, float]:
+        """Return the lowest value of these series at each time."""
+        lowest: dict[float, float] = {}
+        for series in selected:
+            for at, value in series.get("values") or [series["value"]]:
+                lowest[at] = min(float(value), lowest.get(at, math.inf))
+        return {at + self.offset_s: value for at, value in lowest.items()}
+
     def _values(self, labels: Labels, metric: str) -> dict[float, float]:
         """Return the samples of a metric that one target has produced, by time."""
-        return {
-            at + self.offset_s: float(value)
-            for series in self._series[_job_and_instance(labels)]
-            if series["metric"]["__name__"] == metric
-            if all(series["metric"].get(key, own) == own for key, own in labels.items())
-            for at, value in series.get("values") or [series["value"]]
-        }
+        return self._samples(*self._select(labels, metric))
 
-    def _check(self, target: Json) -> MonitorCheck:
-        labels, (url, _, query) = target["labels"], target["scrapeUrl"].partition("?")
+    def _assign_probes(self, targets: list[Json]) -> tuple[list[list[Json]], list[Json]]:
+        """Return the ``probe_success`` series of each target, and those that belong to none.
+
+        ``metric_relabel_configs`` may rewrite their labels, but not those of ``up``. Such a series
+        is matched by its timestamps, because each target is scraped at its own offset.
+        """
+        probes = [self._select(target["labels"], "probe_success") for target in targets]
+        scrapes: dict[int, dict[float, float]] = {}
+        for index, (target, matches) in enumerate(zip(targets, probes, strict=True)):
+            if _probed_endpoint(target):
+                scrapes[index] = self._values(target["labels"], "up")
+            elif len(matches) > 1 or (matches and "exported_instance" in matches[0]["metric"]):
+                matches.clear()  # the target relays other probers' results, as in federation
+        assigned = {id(series) for matches in probes for series in matches}
+        without_target = []
+        for series in self._data["samples"]["result"]:
+            if series["metric"]["__name__"] == "probe_success" and id(series) not in assigned:
+                times = self._samples(series).keys()
+                candidates = [
+                    probes[index]
+                    for index, scraped in scrapes.items()
+                    if times <= scraped.keys() and times.isdisjoint(self._samples(*probes[index]))
+                ]
+                if len(candidates) == 1:
+                    candidates[0].append(series)
+                else:
+                    without_target.append(series)
+        return probes, without_target
+
+    def _add_probe_without_target(self, series: Json) -> None:
+        """Add a probe that is known only by its series, unless that has ended."""
+        labels = {key: value for key, value in series["metric"].items() if key != "__name__"}
+        results = self._samples(series)
+        intervals = [later - earlier for earlier, later in pairwise(results)]
+        interval_s = median_low(intervals) if intervals else None
+        age_s = float(self._data["time"]["result"][0]) + self.offset_s - max(results)
+        if interval_s and age_s > 2 * interval_s + REMOTE_DELAY_S:
+            return
         job, instance = _job_and_instance(labels)
-        subject = parse_qs(query).get("target", [url])[0]
-        scrapes, results = self._values(labels, "up"), self._values(labels, "probe_success")
+        subject = labels.get("exported_instance", instance)
+        host, port = split_endpoint(subject)
+        check = MonitorCheck(
+            check=identity(labels),
+            name=f"{clean(job)} {clean(subject)}",
+            instance=instance,
+            # A loopback address is that of the prober, whose machine is unknown.
+            hosts=hosts_in("" if host in LOOPBACK else host, *_named_hosts(labels)),
+            port=port,
+            samples=tuple((at, bool(value)) for at, value in results.items()),
+            interval_s=interval_s,
+            reason=self._probe_reason(labels),
+        )
+        self._add_check(labels, check)
+
+    def _check(self, target: Json, probes: list[Json]) -> MonitorCheck:
+        labels, url = target["labels"], target["scrapeUrl"].partition("?")[0]
+        job, instance = _job_and_instance(labels)
+        subject = _probed_endpoint(target) or url
+        scrapes, results = self._values(labels, "up"), self._samples(*probes)
         is_slow_probe = not scrapes and url.endswith("/probe")
         if not scrapes and target["health"] != "unknown" and not is_slow_probe:
             scrapes = {self._time(target["lastScrape"]): target["health"] == "up"}
@@ -149,7 +239,8 @@ class _PrometheusReplyParser:
             is_probe=bool(results) or is_slow_probe,
             samples=tuple((at, states.get(at)) for at in sorted(scrapes)),
             interval_s=promql.seconds(target.get("scrapeInterval", "1m")),
-            reason=clean(target["lastError"]) or self._probe_reason(labels),
+            reason=clean(target["lastError"])
+            or self._probe_reason(probes[-1]["metric"] if probes else labels),
         )
 
     def _probe_reason(self, labels: Labels) -> str:
@@ -168,8 +259,7 @@ class _PrometheusReplyParser:
             if all(labels.get(name, value) == value for name, value in own.items())
         ]
         hosts = checks[0].hosts if len({check.hosts for check in checks}) == 1 else (instance,)
-        values = (labels.get(name, "") for name in ("exported_instance", *_HOST_LABELS))
-        named = (host for host in hosts_in(*values) if host not in LOOPBACK)
+        named = _named_hosts(labels)
         check = checks[0].check if len(checks) == 1 else ""
         return MetricOrigin(hosts=hosts_in(*named, *hosts), check=check, instance=instance)
 
@@ -239,7 +329,7 @@ class _PrometheusReplyParser:
     def _add_sources(
         self, client: MonitorClientProtocol, users: list[tuple[str, list[AlertRule]]]
     ) -> None:
-        kept = ",".join(("job", "instance", "exported_instance", *_HOST_LABELS))
+        kept = ",".join(("job", "instance", "exported_instance", "monitor_type", *_HOST_LABELS))
         query = " or ".join(
             f'label_replace({selector},"{_SELECTOR_LABEL}","{number}","","")'
             for number, (selector, _) in enumerate(users)

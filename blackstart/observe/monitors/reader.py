@@ -124,7 +124,7 @@ class MonitorReader:
         if not (programs := {*output.split()}.intersection(_CANDIDATES)):
             return []
         report = self._relay(machine)({"action": "find"})
-        if isinstance(report, str):  # reading the server will report the same error
+        if isinstance(report, StateReadError):  # reading the server will report the same error
             report = {PROGRAMS[name]: [""] for name in programs if name in PROGRAMS}
         return [
             MonitoringServer.model_validate(

@@ -10,6 +10,7 @@ import time
 from collections import defaultdict
 
 from blackstart.observe.monitors.labels import (
+    KUMA_TYPES_WITHOUT_HOST,
     Labels,
     clean,
     hosts_in,
@@ -68,7 +69,9 @@ def _monitor_id(labels: Labels) -> str:
 def _check(labels: Labels, status: float, revision: str) -> MonitorCheck:
     # A monitor keeps the fields of the types that it had earlier, and unset ones are "null".
     fields = {key: value for key, value in labels.items() if value not in ("null", "undefined")}
-    if labels["monitor_type"] in _URL_TYPES:
+    if labels["monitor_type"] in KUMA_TYPES_WITHOUT_HOST:
+        host, port = "", 0
+    elif labels["monitor_type"] in _URL_TYPES:
         host, port = split_endpoint(fields.get("monitor_url", ""))
     else:
         host, port = fields.get("monitor_hostname", ""), int(fields.get("monitor_port") or 0)

@@ -1,5 +1,6 @@
 """Requests to servers that misbehave, and the assignment of targets to machines."""
 
+import base64
 import threading
 
 import pytest
@@ -62,6 +63,22 @@ def test_refused_login_is_sent_once(monkeypatch):
         problems = {read(reader).problem for _ in range(3)}
     assert logins == ["Bearer example-token"]
     assert ["monitors.servers.main" in problem for problem in problems] == [True]
+
+
+def test_user_may_be_an_email_address(monkeypatch):
+    monkeypatch.setenv("MONITOR_TOKEN", "example-token")
+    logins = []
+    with web_server(
+        lambda request: logins.append(request.headers["Authorization"]) or (401, "")
+    ) as address:
+        read(reader_of(address, user="Ann+lab@example.org", auth="env:MONITOR_TOKEN"))
+    assert base64.b64decode(logins[0].split()[1]) == b"Ann+lab@example.org:example-token"
+
+
+def test_user_with_a_password_is_rejected_without_showing_it():
+    with pytest.raises(InventoryError, match="not a user name") as raised:
+        reader_of("127.0.0.1", user="ann:hunter2", auth="env:MONITOR_TOKEN")
+    assert "hunter2" not in str(raised.value)
 
 
 def test_certificate_is_verified_with_the_declared_ca(tmp_path):
