@@ -15,6 +15,7 @@ from pathlib import Path
 from blackstart.errors import InventoryError
 from blackstart.model.faults.table import UNKNOWN, add, faults
 from blackstart.model.site.document import entries, section
+from blackstart.runtime.processes import prepare_for_user_code
 from blackstart.runtime.shipped import PACKAGE
 
 GROUP = "blackstart.faults"
@@ -29,12 +30,14 @@ def import_custom_faults(inventory: Path) -> None:
     """
     wrong: list[str] = []
     for entry in _installed_entry_points(tuple(sys.path)):
+        prepare_for_user_code()
         try:
             entry.load()
         except Exception as error:
             problem = f"cannot load the entry point {entry.name} = {entry.value}"
             wrong.append(f"{problem}: {_format_exception(error)}; fix or uninstall its package")
     for file in _custom_fault_files(inventory):
+        prepare_for_user_code()
         parent = str(file.parent.parent)
         if parent not in sys.path:
             sys.path.append(parent)  # last, so that it shadows no other module

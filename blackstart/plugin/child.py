@@ -19,6 +19,7 @@ import pytest
 
 from blackstart._compat import modules
 from blackstart.plugin.together import YOUNG
+from blackstart.runtime.processes import prepare_for_user_code
 from blackstart.runtime.shipped import PACKAGE
 from blackstart.runtime.signals import end_with_parent
 
@@ -57,6 +58,7 @@ def pytest_load_initial_conftests(args: list[str]) -> None:
     end_with_parent()
     sys.meta_path.insert(sys.meta_path.index(PathFinder), StartupImportFinder())
     if _has_own_tests(args):
+        prepare_for_user_code()
         sys.path.append(str(Path.cwd()))  # they may import helpers from the working directory
 
 

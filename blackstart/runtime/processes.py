@@ -14,12 +14,13 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Mapping, Sequence
+import weakref
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from contextvars import Context
 from importlib import import_module
 from pathlib import Path
-from typing import IO
+from typing import IO, NoReturn
 
 from blackstart.pace import SLOWNESS, VARIABLE, parse_slowness
 from blackstart.runtime.directories import SiteDirectories, using_directories
@@ -47,6 +48,17 @@ def allow_forks() -> None:
         _startup_path[:] = sys.path
 
 
+def prepare_for_user_code() -> None:
+    """Disable the optimisations that could duplicate or lose what the user's modules write.
+
+    A fork would flush their buffers a second time. Frozen objects are not finalised at exit if they
+    are part of a reference cycle, as a module's globals are.
+    """
+    _startup_path.clear()
+    atexit.unregister(gc.unfreeze)
+    atexit.register(gc.unfreeze)
+
+
 def start_process(
     command: Sequence[str],
     environment: Mapping[str, str],
@@ -66,11 +78,26 @@ def _can_fork(command: Sequence[str], environment: Mapping[str, str]) -> bool:
     prefixes = pytest_command(), module_command("blackstart", "report")
     return (
         any(list(command[: len(prefix)]) == prefix for prefix in prefixes)
-        and sys.path == _startup_path  # it grows when the user's faults/ are imported
+        and sys.path == _startup_path
         and parse_slowness(environment.get(VARIABLE)) == SLOWNESS
         and None not in (sys.__stdin__, sys.__stdout__, sys.__stderr__)
+        and _find_interpreter_exit() is not None
         and _wait_until_single_threaded()
     )
+
+
+def _find_interpreter_exit() -> Callable[[int], object] | None:
+    """Return CPython's ``Py_Exit``, if this interpreter exports it.
+
+    It joins threads, runs exit handlers and flushes files, which ``os._exit`` does not. Unlike
+    ``sys.exit``, it does not unwind the stack, where a fork has its parent's ``finally`` blocks.
+    """
+    try:
+        import ctypes  # noqa: PLC0415 - some builds of Python lack it
+
+        return ctypes.pythonapi.Py_Exit
+    except (ImportError, AttributeError):
+        return None
 
 
 def _wait_until_single_threaded() -> bool:
@@ -90,27 +117,24 @@ class ForkedProcess:
     def __init__(
         self, command: Sequence[str], environment: Mapping[str, str], streams: Streams | None
     ) -> None:
-        import multiprocessing  # noqa: PLC0415 - every run of pytest imports this module
-
         self._command = command
+        self._exit_code: int | None = None
+        for stream in (sys.stdout, sys.stderr):
+            stream.flush()
         gc.freeze()  # a collection in the child would copy every page that it scans
         # Until the child has replaced this process's handlers, they would consume its signals.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         try:
-            self._process = multiprocessing.get_context("fork").Process(
-                target=Context().run, args=(_run_in_fork, command, dict(environment), streams, mask)
-            )
-            self._process.start()
+            self._pid = os.fork()
+            if self._pid == 0:
+                _exit_after(lambda: _run_in_fork(command, dict(environment), streams, mask))
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def wait(self, timeout: float | None = None) -> int:
         """Return the exit code, or the negated signal. Raises ``subprocess.TimeoutExpired``."""
-        if timeout is None:
-            self._process.join()
-        # join() ignores its timeout once the child has called exec, as it does to enter the rack.
         began = time.monotonic()
-        while (code := self._process.exitcode) is None:
+        while (code := self._poll(block=timeout is None)) is None:
             if timeout is not None and time.monotonic() - began >= timeout:
                 raise subprocess.TimeoutExpired(self._command, timeout)
             time.sleep(POLL_S)
@@ -118,9 +142,42 @@ class ForkedProcess:
 
     def send_signal(self, number: int) -> None:
         """Send a signal, unless the process has ended."""
-        if self._process.pid is not None and self._process.exitcode is None:
+        # This runs in signal handlers, so it must not reap the child during a call of wait().
+        if self._exit_code is None:
             with suppress(ProcessLookupError):
-                os.kill(self._process.pid, number)
+                os.kill(self._pid, number)
+
+    def _poll(self, *, block: bool) -> int | None:
+        if self._exit_code is None:
+            pid, status = os.waitpid(self._pid, 0 if block else os.WNOHANG)
+            if pid:
+                self._exit_code = os.waitstatus_to_exitcode(status)
+        return self._exit_code
+
+
+def _exit_after(main: Callable[[], None]) -> NoReturn:
+    """Run a fork's main function, and shut the interpreter down as at the end of a script."""
+    code = 1
+    try:
+        code = _exit_code_of(main)
+        if exit_interpreter := _find_interpreter_exit():
+            exit_interpreter(code)
+    finally:
+        os._exit(code)
+
+
+def _exit_code_of(main: Callable[[], None]) -> int:
+    try:
+        Context().run(main)
+    except SystemExit as error:
+        if not isinstance(error.code, int | None):
+            sys.stderr.write(f"{error.code}\n")
+            return 1
+        return error.code or 0
+    except BaseException:
+        sys.excepthook(*sys.exc_info())
+        return 1
+    return 0
 
 
 def _run_in_fork(
@@ -130,7 +187,9 @@ def _run_in_fork(
     signal_mask: Iterable[int],
 ) -> None:
     """Discard the state that a new interpreter would not have, and run the command's module."""
-    atexit._clear()  # they would delete the parent's temporary directories
+    # The finalisers would delete the parent's temporary directories. Exit handlers stay, because
+    # modules such as logging register theirs only when they are imported.
+    weakref.finalize._registry.clear()  # type: ignore[attr-defined]
     _startup_path.clear()
     clear_repeated_options()
     os.environ.clear()
@@ -144,17 +203,14 @@ def _run_in_fork(
         sys.argv.insert(
             sys.argv.index("--") if "--" in sys.argv else len(sys.argv), _IGNORE_EARLY_IMPORTS
         )
-    try:
-        with using_directories(SiteDirectories()):
-            runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
-    finally:
-        atexit._run_exitfuncs()  # multiprocessing does this only from Python 3.13
+    with using_directories(SiteDirectories()):
+        runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
 
 
 def _reset_streams(streams: Streams | None) -> None:
     for descriptor, stream in enumerate(streams or ()):
         os.dup2(stream.fileno(), descriptor)
-    sys.stdin = os.fdopen(0, closefd=False)  # multiprocessing has replaced it with /dev/null
+    sys.stdin = os.fdopen(0, closefd=False)  # without the parent's buffered input
     sys.stdout, sys.stderr = sys.__stdout__, sys.__stderr__
 
 

@@ -18,13 +18,13 @@ from tests.support.paths import ROOT
 TIMEOUT_S = 200.0
 ENVIRONMENT = {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 PARENT = """
-import atexit, os, subprocess, sys, threading
+import logging, os, subprocess, sys, threading, weakref
 from pathlib import Path
 from blackstart.runtime import directories, invocation, processes, signals
 
 processes.allow_forks()
 import colorsys
-atexit.register(print, "exit handler of the parent")
+weakref.finalize(sys, print, "finaliser of the parent")
 command = invocation.pytest_command("-Werror", "-pcolorsys", "-s")
 sys.is_inherited = True
 {prepare}
@@ -32,7 +32,9 @@ with (
     invocation.repeating_options(inventory="parent.yaml"),
     directories.using_directories(directories.SiteDirectories(Path("parent"))),
 ):
-    sys.exit(signals.run_forwarding_signals(command, dict(os.environ, GIVEN="yes")))
+    with open("parent.txt", "a") as file:
+        file.write("once")
+        sys.exit(signals.run_forwarding_signals(command, dict(os.environ, GIVEN="yes")))
 """
 CHILD = """
 import atexit, os, signal, sys
@@ -77,7 +79,7 @@ def run_parent(directory: Path, prepare: str) -> subprocess.CompletedProcess[str
     [
         ("", True),
         ("threading.Thread(target=threading.Event().wait, daemon=True).start()", False),
-        ("sys.path.append('project')", False),
+        ("processes.prepare_for_user_code()", False),
         ("os.environ['BLACKSTART_SLOWNESS'] = '7'", False),
     ],
     ids=["fork", "thread", "custom-faults", "slowness"],
@@ -89,8 +91,39 @@ def test_child_has_a_fresh_state(tmp_path: Path, prepare: str, is_forked: bool) 
     assert result.returncode == 1
     assert f"forked: {is_forked}" in result.stdout
     assert "assert 2 == 3" in result.stdout
-    assert result.stdout.count("exit handler of the parent") == 1
+    assert result.stdout.count("finaliser of the parent") == 1
     assert result.stdout.count("exit handler of the child") == 1
+
+
+WRITER = """
+import atexit, logging.handlers, tempfile, threading
+
+FILE = open("file", "w")
+SCRATCH = tempfile.TemporaryDirectory(prefix="scratch", dir=".")
+LOG = logging.getLogger("mine")
+LOG.addHandler(logging.handlers.MemoryHandler(100, target=logging.FileHandler("log")))
+
+def write(text):
+    print(text, file=FILE)
+    LOG.warning(text)
+
+def test_write():
+    write("test")
+    atexit.register(write, "handler")
+    threading.Thread(target=lambda: threading.main_thread().join() or write("thread")).start()
+"""
+
+
+@pytest.mark.parametrize("prepare", ["", "sys.path.append('other')"], ids=["fork", "exec"])
+def test_child_flushes_the_users_files_and_logs_at_exit(tmp_path: Path, prepare: str) -> None:
+    (tmp_path / "scenarios").mkdir()
+    (tmp_path / "scenarios/test_writer.py").write_text(WRITER)
+    result = run_parent(tmp_path, prepare)
+    assert (result.returncode, result.stderr) == (0, ""), result.stdout
+    for name in ("file", "log"):
+        assert (tmp_path / name).read_text().split() == ["test", "thread", "handler"], name
+    assert not list(tmp_path.glob("scratch*"))
+    assert (tmp_path / "parent.txt").read_text() == "once"
 
 
 TIME_OUT = """
