@@ -66,7 +66,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     notices = [*plan.parameters.get("notices", ()), *_describe_limits(steps, obstacles)]
     if stopped := ", ".join(step.name for step in suspensions):
         notices.append(
-            f"a restart of Docker would start these stopped containers: {stopped}; the drill "
+            f"a restart of Docker could start these stopped containers: {stopped}; the drill "
             "suspends their restart policies until its undo"
         )
     if wanted := ", ".join(stopped_wants(services, requirements)):

@@ -1,8 +1,10 @@
 """Keep stopped containers stopped while Docker restarts.
 
 At its start, Docker starts every container with the policy ``always``, even one that was stopped by
-hand, and every failed one with ``on-failure``. So the drill suspends these policies. For a stopped
-container, ``docker update`` only rewrites its stored settings (moby, ``daemon/update.go``).
+hand, every failed one with ``on-failure``, and one with ``unless-stopped`` that nobody has stopped,
+as after a failed start (moby, ``restartmanager.go``). Its API does not report which
+ones were stopped by hand. So the drill suspends all three policies. For a stopped container,
+``docker update`` only rewrites its stored settings (moby, ``daemon/update.go``).
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ class ResumeRestartPolicyStep(UndoStep):
     kind: Literal["resume-restart-policy"] = "resume-restart-policy"
     container: ContainerId
     name: ContainerName
-    policy: Annotated[str, Field(pattern=r"^(always|on-failure:[0-9]+)$")]
+    policy: Annotated[str, Field(pattern=r"^(always|unless-stopped|on-failure:[0-9]+)$")]
 
     def command(self) -> str:
         """Return the command that sets the policy, unless Docker is down or about to restart."""
@@ -54,7 +56,7 @@ class ResumeRestartPolicyStep(UndoStep):
 
 
 def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicyStep]:
-    """Return a step for each stopped container that Docker would start. Raises ``DriverError``."""
+    """Return a step for each stopped container that Docker could start. Raises ``DriverError``."""
     result = site.runner.run(host, _LIST_STOPPED, timeout_s=CHANGE_TIMEOUT_S)
     if not result.ok:
         raise Rejected(f"{host}: the stopped containers could not be read: {result.stderr.strip()}")
@@ -63,10 +65,10 @@ def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicySt
         ResumeRestartPolicyStep(
             container=container[:12],
             name=name.removeprefix("/"),
-            policy=policy if policy == "always" else f"{policy}:{retries}",
+            policy=f"{policy}:{retries}" if policy == "on-failure" else policy,
         )
         for container, name, exit_code, retries, policy in rows
-        if policy == "always" or (policy == "on-failure" and exit_code != "0")
+        if policy in ("always", "unless-stopped") or (policy == "on-failure" and exit_code != "0")
     ]
 
 

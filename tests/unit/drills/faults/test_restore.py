@@ -136,7 +136,11 @@ def test_deadman_leaves_alone_what_the_owner_stops_while_a_fault_is_open(host):
 
 @pytest.mark.parametrize(
     ("before", "during", "after"),
-    [("always", "no", "always"), ("on-failure", "no", "on-failure:3"), ("unless-stopped",) * 3],
+    [
+        ("always", "no", "always"),
+        ("on-failure", "no", "on-failure:3"),
+        ("unless-stopped", "no", "unless-stopped"),
+    ],
 )
 def test_stopped_container_has_no_restart_policy_while_docker_starts(host, before, during, after):
     policy = host.root / "policy"
