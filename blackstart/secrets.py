@@ -108,7 +108,7 @@ def resolve_path(reference: str, rack_secrets: Path | None, *, private: bool = T
     if private and found.st_mode & _WORLD:
         mode = stat.S_IMODE(found.st_mode)
         raise UsageError(
-            f"{reference}: every user can access {path} (mode {mode:04o}); run: chmod o= {path}"
+            f"{reference}: every user can access {path} (mode {mode:04o}); give it mode 0600"
         )
     return path
 

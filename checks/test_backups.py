@@ -21,7 +21,9 @@ from blackstart.facts import (
     ProxmoxVolume,
     PveConfigBackup,
 )
+from blackstart.helpers.findings import Fix, chain
 from blackstart.helpers.guests import (
+    back_up_guest,
     backup_damage,
     find_proxmox_guest,
     grant_privileges_command,
@@ -32,6 +34,8 @@ from blackstart.helpers.guests import (
     is_backup_unfinished,
     mount_points_without_backup,
     proxmox_cluster_members,
+    proxmox_guest_commands,
+    repeat_missed_backups,
     require_visible_to_token,
     restorable_backups,
     token_privileges,
@@ -53,8 +57,7 @@ UNDECLARED = FindingRootCause(
 NO_JOB = FindingRootCause(
     "backup jobs",
     "no backup job is enabled",
-    "add a job for all guests: pvesh create /cluster/backup --all 1 --schedule 02:30 --storage "
-    "STORE",
+    "add a job for all guests under Datacenter > Backup",
 )
 _DEVICE = re.compile(r"(scsi|virtio|ide|sata|efidisk|tpmstate|rootfs|mp|net)[0-9]*")
 """Configuration keys of disks and NICs (qm.conf(5), pct.conf(5))."""
@@ -93,8 +96,7 @@ def test_configuration_copy_is_fresh(declared: Backup, copy: tuple[PveConfigBack
         copy[0].path != "",
         "there is no backup of /etc/pve, so the cluster configuration cannot be restored",
         evidence=copy[1],
-        fix=f"create a backup: tar -C / -cf FILE etc/pve, and keep it in {declared.path} on "
-        f"{declared.host}",
+        fix=f"create a tar archive of /etc/pve, and keep it in {declared.path} on {declared.host}",
         touches=(declared.host,),
     )
     expect(
@@ -152,7 +154,7 @@ def test_configuration_copy_is_complete(
         not lacking,
         f"the backup of /etc/pve is missing {', '.join(lacking)}",
         evidence=copy[1],
-        fix="back up the whole directory again: tar -C / -cf FILE etc/pve",
+        fix="back up the whole of /etc/pve again, as a tar archive",
     )
     require_visible_to_token(proxmox, "/vms")
 
@@ -201,7 +203,7 @@ def test_configuration_copy_brings_guests_back(
         "guests have changed since the newest backup of /etc/pve, which lacks "
         f"{'; '.join(lacking)}",
         evidence=copy[1],
-        fix="create a new backup: tar -C / -cf FILE etc/pve",
+        fix="create a new tar archive of /etc/pve",
     )
 
 
@@ -224,8 +226,7 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
         covered and row.vmid not in value_of(proxmox.vmids_without_backup_job),
         f"no enabled backup job covers {guest}" + (f" (disabled: {', '.join(off)})" if off else ""),
         evidence=(proxmox.backup_jobs.source, proxmox.vmids_without_backup_job.source),
-        fix="add the guest to a job under Datacenter > Backup, or enable its job: "
-        "pvesh set /cluster/backup/JOB --enabled 1",
+        fix="add the guest to a job under Datacenter > Backup, or enable its job",
         because=_no_backup_job_cause(proxmox),
     )
     if row.kind != "lxc":
@@ -236,10 +237,12 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
         f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not "
         "set on those mount points",
         evidence=guest_config_source(proxmox, row),
-        fix="; ".join(
-            f"pct set {row.vmid} --{key} '{text},backup=1'" for key, text in left_out.items()
-        )
-        + "  # use backup=0 if leaving it out is intended",
+        fix=chain(
+            *(
+                proxmox_guest_commands(row).set_option(key, f"{text},backup=1")
+                for key, text in left_out.items()
+            )
+        ).with_note("use backup=0 if leaving it out is intended"),
     )
 
 
@@ -274,8 +277,9 @@ def test_backup_of_the_guest_is_fresh(
         if age_s is not None
         else f"there is no {kind} of {guest}",
         evidence=source,
-        fix=f"{_vzdump_command(proxmox, row, found)}  # then read the task log of the job's "
-        "last run",
+        fix=_backup_fix(proxmox, row, found).with_note(
+            "then read the task log of the job's last run"
+        ),
         because=_no_backup_job_cause(proxmox) if not found else None,
     )
 
@@ -310,8 +314,9 @@ def test_backup_of_the_guest_is_whole(
         not is_backup_unfinished(newest),
         f"{newest.volid}, the newest backup of {guest}, {backup_damage(newest)}",
         evidence=source,
-        fix=f"{_vzdump_command(proxmox, row, found)}  # the failed backup's task log shows why "
-        "it stopped",
+        fix=_backup_fix(proxmox, row, found).with_note(
+            "the failed backup's task log shows why it stopped"
+        ),
     )
 
 
@@ -343,8 +348,7 @@ def test_backup_of_the_guest_is_verified(
         if judged.verified
         else f"backup {judged.volid} is not verified yet, and neither is any other recent backup",
         evidence=source,
-        fix="on the backup server: proxmox-backup-manager verify DATASTORE, and schedule a "
-        "verify job",
+        fix="verify the datastore on the backup server, and schedule a verify job",
     )
 
 
@@ -363,9 +367,7 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
         f"backup job {', '.join(without_catch_up)} does not catch up on a run missed while a node "
         "was off",
         evidence=proxmox.backup_jobs.source,
-        fix="; ".join(
-            f"pvesh set /cluster/backup/{job} --repeat-missed 1" for job in without_catch_up
-        ),
+        fix=chain(*map(repeat_missed_backups, without_catch_up)),
     )
 
 
@@ -506,11 +508,10 @@ def _require_pools_visible(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> None:
         )
 
 
-def _vzdump_command(proxmox: ProxmoxFacts, row: ProxmoxGuest, found: list[ProxmoxVolume]) -> str:
+def _backup_fix(proxmox: ProxmoxFacts, row: ProxmoxGuest, found: list[ProxmoxVolume]) -> Fix:
     """Return the command that backs up the guest to the storage of its backup job.
 
     The fallbacks are the storage of its last backup, that of any other job, and any backup storage.
-    ``--remove 0`` keeps vzdump from pruning the older backups (vzdump(1)).
     """
     usable = [
         store.name
@@ -526,4 +527,6 @@ def _vzdump_command(proxmox: ProxmoxFacts, row: ProxmoxGuest, found: list[Proxmo
         *sorted(job.store for job in jobs),
         *usable,
     ]
-    return f"vzdump {row.vmid} --storage {next(iter(stores), 'STORE')} --mode snapshot --remove 0"
+    if not stores:
+        return Fix.advice(f"add a storage for backups to {row.node}, and back up guest {row.vmid}")
+    return back_up_guest(row.vmid, stores[0])

@@ -12,6 +12,7 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, expect, value_of
 from blackstart.facts import Cluster, ClusterVotes, Inventory, ProxmoxFacts, SiteFacts
+from blackstart.helpers.boot import enable_units, unmask_units
 from blackstart.helpers.clusters import (
     MemberLossOutcome,
     active_ha_guests,
@@ -26,11 +27,19 @@ from blackstart.helpers.clusters import (
     node_bound_devices,
     proxmox_cluster_of_node,
     replica_failover_harm_and_fix,
+    run_replication,
+    set_ha_maintenance,
     unshared_mount_points,
     why_survivors_would_not_fence,
     would_migrate_guests_at_shutdown,
 )
-from blackstart.helpers.findings import offline_node_cause, omit_accepted_unless_all
+from blackstart.helpers.findings import (
+    Fix,
+    chain,
+    join_fixes,
+    offline_node_cause,
+    omit_accepted_unless_all,
+)
 from blackstart.helpers.guests import (
     VOTING_QDEVICE_STATES,
     find_proxmox_guest,
@@ -121,11 +130,11 @@ def test_quorum_outlives_the_loss_of_a_node(
 
 
 def _quorum_device_fix(votes: ClusterVotes) -> str:
-    """Return the commands that set up a quorum device, removing any existing one first."""
-    before = "pvecm qdevice remove; " if votes.device is not None else ""
+    """Return the advice to set up a quorum device, removing any existing one first."""
+    before = "remove the QDevice, and " if votes.device is not None else ""
     return (
-        "with all nodes online, and a machine that is not a guest of this cluster as ADDRESS: "
-        f"{before}pvecm qdevice setup ADDRESS"
+        f"with all nodes online, {before}set up a QDevice on a machine that is not a guest of "
+        "this cluster (pvecm(1))"
     )
 
 
@@ -189,8 +198,7 @@ def test_quorum_device_is_no_guest(
         f"the quorum device is on {host}, which is {', '.join(found)}, so it goes down with the "
         f"cluster{consequence}",
         evidence=(proxmox.votes.source, *dict.fromkeys(found.values())),
-        fix="with a machine that starts without the cluster as ADDRESS: pvecm qdevice remove; "
-        "pvecm qdevice setup ADDRESS",
+        fix="move the QDevice to a machine that starts without the cluster (pvecm(1))",
         touches=tuple(found),
         harms=_operations_at_risk(found, inventory, proxmox),
     )
@@ -301,7 +309,7 @@ def test_certificates_outlive_the_window(hypervisor: str, proxmox: ProxmoxFacts)
         not ending,
         f"certificates of {hypervisor} have expired or expire soon: {', '.join(ending)}",
         evidence=certificates.source,
-        fix="pvecm updatecerts --force  # for ACME: pvenode acme cert renew",
+        fix=f"renew that certificate of {hypervisor}; see pvecm(1), or pvenode(1) for ACME",
     )
 
 
@@ -352,15 +360,14 @@ def test_services_start_with_the_node(
         or (found[name].active != "active" and name not in queued)
     ]
     wrong = [f"{name} ({found[name].enabled}, {found[name].active})" for name in units]
-    masked = " ".join(name for name in units if found[name].enabled == "masked")
+    masked = [name for name in units if found[name].enabled == "masked"]
     expect(
         not wrong,
         f"services that {hypervisor} needs are stopped or not enabled at boot: {', '.join(wrong)}",
         evidence=services.source,
-        fix=f"systemctl unmask {masked}; "
-        * bool(masked)
-        + f"systemctl enable --now {' '.join(units)}  # if that fails, see: journalctl -u "
-        f"{' -u '.join(units)}",
+        fix=chain(unmask_units(*masked), enable_units(*units, now=True)).with_note(
+            f"if that fails, see: journalctl -u {' -u '.join(units)}"
+        ),
     )
 
 
@@ -376,14 +383,20 @@ def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) ->
     seen = value_of(ha)
     if not seen.managed and hypervisor not in seen.maintenance:
         pytest.skip(f"high availability manages no guest ({ha.source})")
-    wrong = {"high availability is disarmed": "arm-ha"} if seen.disarmed else {}
+    wrong = {}
+    if seen.disarmed:
+        wrong["high availability is disarmed"] = Fix.advice(
+            "arm it again once the maintenance is over (arm-ha in ha-manager(1))"
+        )
     if hypervisor in seen.maintenance:
-        wrong[f"{hypervisor} is in maintenance mode"] = f"node-maintenance disable {hypervisor}"
+        wrong[f"{hypervisor} is in maintenance mode"] = set_ha_maintenance(
+            hypervisor, enabled=False
+        )
     expect(
         not wrong,
         " and ".join(wrong),
         evidence=ha.source,
-        fix="; ".join(f"ha-manager crm-command {command}" for command in wrong.values()),
+        fix=join_fixes(wrong.values()),
     )
 
 
@@ -410,8 +423,7 @@ def test_managed_guests_can_migrate(
         "the shutdown would hang or strand a guest: "
         + "; ".join(f"HA cannot migrate {sid}: {', '.join(obstacles[sid])}" for sid in stuck),
         evidence=(ha.source, proxmox.ha_shutdown_policy.source),
-        fix="remove the obstacle, or take the guest out of high availability: "
-        + "; ".join(f"ha-manager remove {sid}" for sid in stuck),
+        fix=f"remove the obstacle, or take {', '.join(stuck)} out of high availability",
         harms=(f"reboot:{hypervisor}",),
         items=stuck,
     )
@@ -485,8 +497,7 @@ def test_managed_guest_can_move(
         f"{guest} cannot fail over: it is tied to {row.node} by {', '.join(tied)} (shutdown "
         f"policy {policy})",
         evidence=(ha.source, proxmox.ha_shutdown_policy.source),
-        fix="move the guest to shared storage, replicate it, or remove it from high "
-        f"availability: ha-manager remove {row.sid}",
+        fix="move the guest to shared storage, replicate it, or remove it from high availability",
     )
     targets = failover_targets(proxmox, row.node)
     if local:
@@ -526,10 +537,15 @@ def test_replication_is_fresh(hypervisor: str, proxmox: ProxmoxFacts) -> None:
             wrong[job.id] = "is disabled"
         elif late:
             wrong[job.id] = "is overdue"
-    steps = (f"pvesr {'enable' if name in off else 'schedule-now'} {name}" for name in wrong)
+    fixes = (
+        Fix.advice(f"turn on the job {name} under Datacenter > Replication")
+        if name in off
+        else run_replication(name)
+        for name in wrong
+    )
     expect(
         not wrong,
         "; ".join(f"replication job {name} on {hypervisor} {why}" for name, why in wrong.items()),
         evidence=(jobs.source, proxmox.disabled_replication.source),
-        fix=f"pvesr status; {'; '.join(steps)}",
+        fix=join_fixes(fixes),
     )

@@ -23,6 +23,7 @@ from blackstart.helpers.clusters import (
     require_cluster_views,
     unjudged_cluster_software,
 )
+from blackstart.helpers.findings import join_fixes
 
 pytestmark = pytest.mark.check
 
@@ -94,7 +95,7 @@ def test_clusters_are_healthy(
         not damage,
         "; ".join(item.text for _, item in damage),
         evidence=cluster_evidence(cluster for cluster, _ in damage),
-        fix="; ".join(dict.fromkeys(item.fix for _, item in damage if item.fix)),
+        fix=join_fixes(item.fix for _, item in damage),
         items=(f"{cluster.key}/{item.key}" for cluster, item in damage),
     )
     require_cluster_views(inventory.nodes, cluster_views, facts)

@@ -12,8 +12,10 @@ import pytest
 
 from blackstart.checking import expect, guest_facts, value_of
 from blackstart.facts import HypervisorAndBmcFacts, Inventory, ProxmoxFacts, SiteFacts
-from blackstart.helpers.clusters import restart_after_ha_error_command
+from blackstart.helpers.clusters import start_ha_guest
+from blackstart.helpers.findings import Fix
 from blackstart.helpers.guests import (
+    GuestCommands,
     declared_node,
     find_proxmox_guest,
     first_bootable_device,
@@ -35,8 +37,9 @@ NOT_STARTED = ("stopped", "disabled", "ignored")
 ERROR_STATES = ("error", "fence", "recovery")
 
 
-def _guest_cli_name(inventory: Inventory, guest: str) -> str:
-    return guest_id_and_tool(inventory, guest).tool.name
+def _commands(inventory: Inventory, guest: str) -> GuestCommands:
+    target = guest_id_and_tool(inventory, guest)
+    return GuestCommands("proxmox", target.id, is_vm=target.tool.name == "qm")
 
 
 @pytest.mark.claim(
@@ -50,12 +53,11 @@ def test_guest_starts_with_its_node(
     Notes: Not checked: the start tasks of the last boot. A reboot drill counts every guest.
     """
     onboot = guest_facts(facts, guest).onboot
-    declared = inventory.guests[guest]
     expect(
         value_of(onboot) or is_ha_managed(proxmox, find_proxmox_guest(proxmox, inventory, guest)),
         f"{guest} would stay off after its node reboots: onboot is not set",
         evidence=onboot.source,
-        fix=f"{_guest_cli_name(inventory, guest)} set {declared.vmid} --onboot 1",
+        fix=_commands(inventory, guest).enable_autostart(),
     )
 
 
@@ -74,13 +76,18 @@ def test_guest_is_started_by_high_availability(
             f"{guest} is not managed by high availability ({proxmox.high_availability.source})"
         )
     service = services[row.sid]
+    if service.state == "error":
+        fix = _commands(inventory, guest).clear_ha_error().as_advice("correct the cause, then")
+    elif service.state in ERROR_STATES:
+        fix = Fix.advice("check the guest's node, and where else it may run", "ha-manager status")
+    else:
+        fix = start_ha_guest(row.sid)
     expect(
         service.requested not in NOT_STARTED and service.state not in (*NOT_STARTED, *ERROR_STATES),
         f"high availability will not start {guest}: the requested state is {service.requested} "
         f"and the current state is {service.state}",
         evidence=proxmox.high_availability.source,
-        fix=f"ha-manager set {row.sid} --state disabled  # fix the cause, then: ha-manager set "
-        f"{row.sid} --state started",
+        fix=fix,
     )
 
 
@@ -103,8 +110,9 @@ def test_node_reports_the_status_of_the_guest(
         not error.startswith("500 ") or "timeout" in error,
         f"the status of {guest} cannot be queried: {error}",
         evidence=seen.status.source,
-        fix=f"on {seen.node.value or declared.node}: {_guest_cli_name(inventory, guest)} status "
-        f"{declared.vmid} --verbose; journalctl -u pvedaemon -u pvestatd -n 30",
+        fix=f"on {seen.node.value or declared.node}: "
+        f"{_commands(inventory, guest).command('status', '--verbose')}; "
+        "journalctl -u pvedaemon -u pvestatd -n 30",
     )
     value_of(seen.status)
 
@@ -122,22 +130,23 @@ def test_guest_is_running(
     If it is not, its last start may have failed.
     """
     seen, declared = guest_facts(facts, guest), inventory.guests[guest]
-    status, tool = value_of(seen.status), _guest_cli_name(inventory, guest)
+    status = value_of(seen.status)
+    commands = _commands(inventory, guest)
     plans = (
         hypervisor_and_bmc_facts.proxmox.next_start_configs
         if hypervisor_and_bmc_facts.proxmox
         else {}
     )
     plan = plans.get(f"{declared.kind}/{declared.vmid}")
-    fix = f"on {seen.node.value or declared.node}: {tool} start {declared.vmid}"
+    fix = commands.start(status).on(seen.node.value or declared.node)
     if seen.onboot.value:
         reason = "it has `onboot: 1`"
-        fix += f"  # to keep it off instead: {tool} set {declared.vmid} --onboot 0"
+        fix = fix.with_note(f"to keep it off instead: {commands.set_option('onboot', '0')}")
     elif is_undeclared(declared):
         reason = "it is expected to run"
     else:
         reason = "the inventory declares it as running"
-        fix += "  # to keep it off instead, declare it with `running: false`"
+        fix = fix.with_note("to keep it off instead, declare it with `running: false`")
     evidence = [seen.status.source]
     ha = (
         hypervisor_and_bmc_facts.proxmox.high_availability.value
@@ -147,8 +156,7 @@ def test_guest_is_running(
     for service in ha.managed if ha else ():
         if service.vmid == declared.vmid and service.state == "error":
             reason += "; its HA state is error"
-            fix = f"on {service.node}: correct the cause, then: "
-            fix += restart_after_ha_error_command(service.sid)
+            fix = commands.clear_ha_error().as_advice("correct the cause, then").on(service.node)
     if plan and plan.start_error and plan.start_error.value:
         reason += f"; its last start failed: {plan.start_error.value}"
         evidence.append(plan.start_error.source)
@@ -171,8 +179,7 @@ def test_guest_is_not_locked(guest: str, facts: SiteFacts, inventory: Inventory)
         lock in (None, "backup", "suspended"),
         f"{guest} is locked ({lock}) and would not start after a reboot",
         evidence=config.source,
-        fix=f"if no {lock} task is running: {_guest_cli_name(inventory, guest)} unlock "
-        f"{inventory.guests[guest].vmid}",
+        fix=_commands(inventory, guest).unlock().as_advice(f"if no {lock} task is running"),
     )
 
 
@@ -184,15 +191,15 @@ def test_guest_runs_once_it_is_started(guest: str, facts: SiteFacts, inventory: 
     ``freeze`` starts a guest paused, and a template is never started (qm.conf(5)).
     """
     config = guest_facts(facts, guest).config
-    values, vmid = value_of(config), inventory.guests[guest].vmid
+    values = value_of(config)
     holding = [key for key in ("freeze", "template") if values.get(key) == "1"]
     expect(
         not holding,
         f"{guest} has {' and '.join(holding)} set, so it would not run after a reboot",
         evidence=config.source,
-        fix=f"{_guest_cli_name(inventory, guest)} set {vmid} --delete freeze"
+        fix=_commands(inventory, guest).unset_option("freeze")
         if holding == ["freeze"]
-        else f"clone the template and declare the clone: qm clone {vmid} NEW",
+        else "clone the template and declare the clone",
     )
 
 
@@ -218,7 +225,7 @@ def test_guest_boots_from_a_disk_that_it_has(
         f"{first or 'none of its disks'}{', a CD-ROM image' * bool(first)} (boot: "
         f"{config.get('boot', 'cdn')})",
         evidence=guest_config_source(proxmox, row),
-        fix=f"qm set {row.vmid} --boot 'order={';'.join(better)}'",
+        fix=_commands(inventory, guest).set_option("boot", f"order={';'.join(better)}"),
     )
 
 
@@ -243,8 +250,8 @@ def test_pinned_machine_is_known(guest: str, proxmox: ProxmoxFacts, inventory: I
         f"{guest} would not start: it is pinned to machine version {pinned}, which QEMU on "
         f"{row.node} does not have",
         evidence=(guest_config_source(proxmox, row), machines.source),
-        fix=f"choose a newer version: qm set {row.vmid} --machine NEWER; in a Windows guest, check "
-        "the NIC settings afterwards",
+        fix="choose a newer version under Hardware > Machine; in a Windows guest, check the NIC "
+        "settings afterwards",
     )
 
 
@@ -270,8 +277,9 @@ def test_no_change_waits_for_the_next_start(
         not waiting,
         f"the next start of {guest} applies pending changes: {'; '.join(waiting)}",
         evidence=pending.source,
-        fix=f"if that is not intended: {_guest_cli_name(inventory, guest)} set {row.vmid} --revert "
-        f"{','.join(change.key for change in value_of(pending))}",
+        fix=_commands(inventory, guest)
+        .set_option("revert", ",".join(change.key for change in value_of(pending)))
+        .as_advice("if that is not intended"),
     )
 
 

@@ -27,8 +27,10 @@ from blackstart.facts import (
     ProxmoxGuest,
 )
 from blackstart.helpers.boot import VOLATILE_DIRECTORIES, is_created_at_boot
+from blackstart.helpers.findings import Fix, join_fixes
 from blackstart.helpers.guests import (
     GuestVolume,
+    create_vm_drive,
     device_rules_with_dynamic_major,
     find_proxmox_guest,
     guest_config_source,
@@ -38,6 +40,7 @@ from blackstart.helpers.guests import (
     missing_volumes,
     node_facts,
     parse_property_string,
+    proxmox_guest_commands,
     require_visible_to_token,
     storage_problem,
     storage_problem_fix,
@@ -83,20 +86,21 @@ def test_uefi_guest_has_its_efi_disk(
     volumes = volumes_needed_to_start(proxmox, row)
     disk = [item for item in volumes if item.key == EFI]
     storages = (item.store for item in (*disk, *volumes) if item.store and not item.is_read)
-    again = f"qm set {row.vmid} --{EFI} {next(storages, 'STORE')}:0,efitype=4m"
-    if "pre-enrolled-keys=1" in config.get(EFI, ""):
-        again += ",pre-enrolled-keys=1"
+    fix = f"add an EFI disk to {guest} under Hardware"
+    if storage := next(storages, None):
+        keys = ",pre-enrolled-keys=1" if "pre-enrolled-keys=1" in config.get(EFI, "") else ""
+        fix = create_vm_drive(row.vmid, EFI, f"{storage}:0,efitype=4m{keys}", replace=EFI in config)
     expect(
         EFI in config,
         f"{guest} uses UEFI but has no {EFI} to keep its boot entries",
         evidence=source,
-        fix=again,
+        fix=fix,
     )
     expect(
         not missing_volumes(proxmox, row, disk),
         f"{guest} would not start: its EFI disk {config[EFI].split(',')[0]} does not exist",
         evidence=(source, _content_list_source(proxmox, row.node, disk[0].store if disk else None)),
-        fix=f"qm set {row.vmid} --delete {EFI} && {again}",
+        fix=fix,
     )
 
 
@@ -122,8 +126,8 @@ def test_secure_boot_knows_the_certificates_of_2023(
         f"{guest} has only the Secure Boot certificates of {disk.get('ms-cert', '2011')}, so it "
         "may not boot after a boot loader update",
         evidence=source,
-        fix=f"with Proxmox VE 9.1 or later, and the guest off: qm enroll-efi-keys {row.vmid}; in "
-        "a Windows guest, suspend BitLocker first",
+        fix="with Proxmox VE 9.1 or later, and the guest off, enroll the new certificates "
+        "(enroll-efi-keys in qm(1)); in a Windows guest, suspend BitLocker first",
     )
 
 
@@ -148,9 +152,7 @@ def test_every_volume_is_on_its_store(
             guest_config_source(proxmox, row),
             *(_content_list_source(proxmox, row.node, item.store) for item in missing),
         ),
-        fix="; ".join(
-            _missing_volume_fix(row.kind, row.vmid, it.key, it.cdrom, it.volid) for it in missing
-        ),
+        fix=join_fixes(_missing_volume_fix(row, volume) for volume in missing),
     )
 
 
@@ -178,7 +180,7 @@ def test_every_store_of_the_guest_is_usable(
             proxmox.storages.source,
             node_facts(proxmox, row.node).storages.source,
         ),
-        fix="; ".join(
+        fix=join_fixes(
             storage_problem_fix(trouble, store, row.node) for trouble, store in troubles.items()
         ),
         because=inactive_storage_cause(proxmox, row),
@@ -217,11 +219,8 @@ def test_host_paths_of_the_guest_are_there(
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
         evidence=(guest_config_source(proxmox, row), files.source),
-        fix=(
-            f"mount or plug in what is missing on {row.node}, or remove it from the guest's "
-            "configuration: "
-        )
-        + "; ".join(dict.fromkeys(_remove_config_key_fix(row, item.key) for item in missing)),
+        fix=f"restore what is missing on {row.node}, or remove "
+        f"{', '.join(dict.fromkeys(item.key for item in missing))} from the guest's configuration",
     )
     if volatile := [item for item in paths if _normalized_host_path(item).startswith(EMPTIED)]:
         _expect_paths_recreated_at_boot(
@@ -299,7 +298,7 @@ def test_devices_are_passed_through_by_a_lasting_name(
         "hardware change",
         evidence=guest_config_source(proxmox, row),
         fix="use the name in /dev/disk/by-id, /dev/dri/by-path or /dev/serial/by-id; map PCI and "
-        f"USB devices (Datacenter > Resource Mappings), then qm set {row.vmid} --KEY mapping=NAME",
+        "USB devices (Datacenter > Resource Mappings), and give the guest the mapping",
     )
     rules = device_rules_with_dynamic_major(config)
     expect(
@@ -308,8 +307,7 @@ def test_devices_are_passed_through_by_a_lasting_name(
         + ", ".join(rules),
         evidence=guest_config_source(proxmox, row),
         fix="replace the devices.allow rule and its lxc.mount.entry with the device's "
-        "path (N is an unused "
-        f"number): pct set {row.vmid} --devN /dev/DEVICE",
+        "path, under Resources > Add > Device Passthrough",
     )
 
 
@@ -342,28 +340,20 @@ def test_mapped_devices_are_there(guest: str, proxmox: ProxmoxFacts, inventory: 
     )
 
 
-def _remove_config_key_fix(row: ProxmoxGuest, key: str) -> str:
-    """Return instructions for removing a guest's configuration key; pct cannot edit ``lxc.*``."""
-    if key.startswith("lxc."):
-        return f"delete the {key} line in /etc/pve/lxc/{row.vmid}.conf"
-    return f"{'qm' if row.kind == 'qemu' else 'pct'} set {row.vmid} --delete {key}"
-
-
 def _content_list_source(proxmox: ProxmoxFacts, node: str, store: str | None) -> str:
     seen = proxmox.volumes_by_storage.get(f"{node}/{store}")
     return seen.source if seen is not None else f"no content list of storage {store}"
 
 
-def _missing_volume_fix(kind: str, vmid: int, key: str, cdrom: bool, volid: str) -> str:
-    tool = "qm" if kind == "qemu" else "pct"
-    if "cloudinit" in volid:
-        storage = volid.partition(":")[0]
-        return f"qm set {vmid} --delete {key} && qm set {vmid} --{key} {storage}:cloudinit"
-    if cdrom:
-        return f"qm set {vmid} --{key} none,media=cdrom"
+def _missing_volume_fix(row: ProxmoxGuest, volume: GuestVolume) -> Fix:
+    key = volume.key
+    if volume.is_cloud_init:
+        fix = create_vm_drive(row.vmid, key, f"{volume.store}:cloudinit", replace=True)
+        return fix.as_advice("with the guest off")
+    if volume.cdrom:
+        return proxmox_guest_commands(row).set_option(key, "none,media=cdrom")
     if key in ("hookscript", "cicustom"):
-        return f"restore the file, or {tool} set {vmid} --delete {key}"
-    return (
-        f"restore disk {key} from a backup, or point it at the volume that holds the data: {tool} "
-        f"rescan --vmid {vmid}"
+        return Fix.advice(f"restore the file, or remove it from the guest's option {key}")
+    return Fix.advice(
+        f"restore disk {key} from a backup, or point it at the volume that holds the data"
     )

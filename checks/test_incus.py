@@ -15,13 +15,15 @@ import pytest
 
 from blackstart.checking import Unproven, expect, value_of
 from blackstart.facts import HypervisorAndBmcFacts, IncusFacts, IncusInstance, Inventory
-from blackstart.helpers.boot import TRUENAS_MIDDLEWARE_UNIT
+from blackstart.helpers.boot import TRUENAS_MIDDLEWARE_UNIT, enable_units, unmask_units
+from blackstart.helpers.findings import chain, join_fixes
 from blackstart.helpers.guests import (
     INCUS_AUTOSTART_KEY,
     INCUS_DAEMON_UNIT,
     INCUS_DEFAULT_PROJECT,
     INCUS_SOCKET_UNIT,
     INCUS_STARTUP_UNIT,
+    GuestCommands,
     find_declared_guest,
     guest_id_and_tool,
 )
@@ -54,11 +56,6 @@ def _instances_expected_to_run(
     return [it for it in value_of(facts.instances) if declared.get(it.id, it.status != "stopped")]
 
 
-def _incus_command(instance: IncusInstance, command: str, *arguments: str) -> str:
-    project = [] if instance.project == INCUS_DEFAULT_PROJECT else ["--project", instance.project]
-    return f"incus {command} {shlex.join([instance.name, *arguments, *project])}"
-
-
 def _expect_no_obstacles(
     obstacles: Iterable[InstanceStartProblem], inventory: Inventory, host: str, *evidence: str
 ) -> None:
@@ -68,7 +65,7 @@ def _expect_no_obstacles(
         not wrong,
         "; ".join(dict.fromkeys(f"{it.instance.id} {it.why}" for it in wrong)),
         evidence=evidence,
-        fix="; ".join(dict.fromkeys(it.fix for it in wrong)),
+        fix=join_fixes(obstacle.fix for obstacle in wrong),
         touches=(host, *dict.fromkeys(filter(None, names))),
     )
 
@@ -110,13 +107,12 @@ def test_incus_starts_at_boot(
         if INCUS_STARTUP_UNIT in units and units[INCUS_STARTUP_UNIT].state
         else INCUS_DAEMON_UNIT
     )
-    fixes = [f"systemctl unmask {' '.join(masked)}"] if masked else []
     why = f"masked: {', '.join(masked)}" if masked else f"{starter} is not enabled"
     expect(
         bool(starts),
         f"Incus does not start at boot, so its instances would stay off ({why})",
         evidence=facts.units.source,
-        fix="; ".join([*fixes, f"systemctl enable {starter}"]),
+        fix=chain(unmask_units(*masked), enable_units(starter)),
         touches=(incus_host, *guests),
     )
 
@@ -152,7 +148,8 @@ def test_incus_starts_after_a_power_cut(
         "Incus database that "
         + ("is older than the instances" if dumped_at else "was never written"),
         evidence=facts.dumped_at.source,
-        fix="incus admin sql global .sync",
+        fix="make Incus write that copy, by a clean reboot or with the query `.sync` on its global "
+        "database (docs/how-to/incus.md)",
         touches=(incus_host, *filter(None, names)),
     )
 
@@ -170,7 +167,7 @@ def test_instances_start_with_their_host(
     obstacles = []
     for instance in _instances_expected_to_run(facts, inventory, incus_host):
         if instance.ephemeral:
-            fix = _incus_command(instance, "config set", "--property", "ephemeral=false")
+            fix = GuestCommands("incus", instance.id).make_persistent()
             obstacles.append(
                 InstanceStartProblem(instance, "is ephemeral, and is deleted when it stops", fix)
             )
@@ -181,7 +178,7 @@ def test_instances_start_with_their_host(
                 if setting == "last-state"
                 else f"{INCUS_AUTOSTART_KEY} is {setting}"
             )
-            fix = _incus_command(instance, "config set", f"{INCUS_AUTOSTART_KEY}=true")
+            fix = GuestCommands("incus", instance.id).enable_autostart()
             obstacles.append(
                 InstanceStartProblem(instance, f"would stay off after a reboot: {why}", fix)
             )
@@ -215,7 +212,7 @@ def test_instances_have_their_storage_pools(
             elif pool.directory and value_of(facts.paths).get(pool.directory) is False:
                 state, fix = (
                     f"missing its directory {pool.directory}",
-                    f"mount or restore {pool.directory}",
+                    f"restore or mount {pool.directory}",
                 )
             else:
                 directories += filter(None, [pool.directory])
@@ -294,7 +291,7 @@ def test_instances_have_their_device_sources(
         InstanceStartProblem(
             instance,
             f"would not start without {path} (device {device})",
-            f"mount or restore {path}, or set required=false on the device {device}",
+            f"restore or mount {path}, or set required=false on the device {device}",
         )
         for instance, device, path in needs
         if value_of(facts.paths).get(path) is False

@@ -6,6 +6,8 @@ import pytest
 
 from blackstart.checking import Unproven, expect, k3s_facts, value_of
 from blackstart.facts import Inventory, K3sNode, K3sServer, SiteFacts
+from blackstart.helpers.findings import Fix, join_fixes
+from blackstart.helpers.kubernetes import uncordon_node
 
 pytestmark = pytest.mark.check
 
@@ -49,7 +51,7 @@ def test_k3s_node_is_ready(k3s_server: str, facts: SiteFacts) -> None:
         f"k3s node {node.name} is short of disk space: it evicts pods, and will accept none after "
         "a reboot",
         evidence=source,
-        fix=f"on {node.name}: df -h /var/lib/rancher; k3s crictl rmi --prune",
+        fix=f"on {node.name}: df -h /var/lib/rancher  # free some space; unused images can go",
     )
 
 
@@ -73,11 +75,10 @@ def test_every_k3s_node_takes_pods(facts: SiteFacts, inventory: Inventory) -> No
             [*away, *(f"k3s node {name} is cordoned and accepts no pods" for name in cordoned)]
         ),
         evidence=facts.k3s.nodes.source,
-        fix="; ".join(
+        fix=join_fixes(
             [
-                *(f"kubectl uncordon {name}" for name in cordoned),
-                *["start the node that is down, or remove it: kubectl delete node NAME"]
-                * bool(away),
+                *(uncordon_node("kubectl", name) for name in cordoned),
+                *(Fix.advice("start the node that is down, or remove it") for _ in away),
             ]
         ),
     )

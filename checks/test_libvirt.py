@@ -8,7 +8,6 @@ before it has autostarted its guests, because a request to its socket would trig
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 
 import pytest
@@ -28,9 +27,11 @@ from blackstart.facts import (
     LibvirtResource,
     SiteFacts,
 )
-from blackstart.helpers.findings import join_fixes
+from blackstart.helpers.boot import make_executable
+from blackstart.helpers.findings import Fix, join_fixes, with_shell_comment
 from blackstart.helpers.guests import (
     LIBVIRT_HOOKS_DIRECTORY,
+    GuestCommands,
     LibvirtBootPredictor,
     files_run_by_hooks,
     find_declared_guest,
@@ -56,7 +57,7 @@ By default, libvirt-guests.service gives guests 5 minutes.
 MAX_LISTED_VLANS = 12
 """The most VLANs of one port that a fix lists individually."""
 RESTORE_FIXES = {
-    "program": "install {} and make it executable",
+    "program": "restore {} and make it executable",
     "socket": "start the program that listens on {}",
     "interface": "add {} to the host's network configuration and bring it up",
     "address": "assign the address {} to the host again",
@@ -65,8 +66,8 @@ RESTORE_FIXES = {
     "mdev": "create {} with mdevctl(8)",
     "secret": "define the secret {} and set its value",
     "filter": "define the filter {}",
-    "machine": "install a QEMU version that supports {}",
-    "path": "mount or restore {}",
+    "machine": "use a QEMU version that supports {}",
+    "path": "restore or mount {}",
 }
 
 
@@ -132,17 +133,18 @@ def test_domains_start_with_their_host(
     ]
     virsh = libvirt_connection_of(inventory, libvirt_host).by_hand
     fixes = [
-        f"{virsh} autostart {safe_domain_name_or_uuid(it.name, it.uuid)}"
-        if it.persistent
-        else f"make the transient domain {it.name} persistent: {virsh} dumpxml --inactive "
-        f"--security-info {it.uuid} | {virsh} define /dev/stdin; {virsh} autostart {it.uuid}"
-        for it in staying
+        GuestCommands(
+            "libvirt", safe_domain_name_or_uuid(domain.name, domain.uuid), virsh=virsh
+        ).enable_autostart()
+        if domain.persistent
+        else Fix.advice(f"define the transient domain {domain.name} from its XML, with autostart")
+        for domain in staying
     ]
     expect(
         not staying,
         f"{', '.join(it.name for it in staying)} would stay off after a reboot: no autostart",
         evidence=facts.domains.source,
-        fix="; ".join(fixes),
+        fix=join_fixes(fixes),
         touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, staying)),
     )
 
@@ -238,7 +240,7 @@ def test_images_are_there(
         f"{', '.join(it.name for it in domains)} would not start without "
         f"{', '.join(gone.values())}",
         evidence=(asked.disks.source, asked.needs.source),
-        fix="mount or restore what is missing, or remove the drive from the domain "
+        fix="restore or mount what is missing, or remove the drive from the domain "
         f"({_virsh_edit_commands(inventory, libvirt_host, domains)})",
         touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, domains)),
     )
@@ -361,7 +363,7 @@ def _expect_resources_at_boot(
         not wrong,
         "; ".join(f"{it.name} {verb} not start at boot: {why}" for it, why, _ in wrong),
         evidence=(asked.needs.source, boot.mounted.source, boot.nics.source, boot.units.source),
-        fix="; ".join(dict.fromkeys(fix for _, _, fix in wrong)),
+        fix=join_fixes(fix for _, _, fix in wrong),
         touches=(host, *_inventory_guest_names(inventory, host, [it for it, _, _ in wrong])),
     )
 
@@ -392,10 +394,7 @@ def test_networks_and_pools_start_before_their_domains(
             f"the {it.kind} {it.name} {_describe_network_or_pool_state(it)}" for it, _ in down
         ),
         evidence=asked.needed.source,
-        fix="; ".join(
-            _start_network_or_pool_fix(it, libvirt_connection_of(inventory, libvirt_host).by_hand)
-            for it, _ in down
-        ),
+        fix="; ".join(_network_or_pool_advice(resource) for resource, _ in down),
         touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, users)),
     )
 
@@ -406,13 +405,11 @@ def _describe_network_or_pool_state(needed: LibvirtResource) -> str:
     return "is not active" if needed.autostart else "has no autostart"
 
 
-def _start_network_or_pool_fix(needed: LibvirtResource, virsh: str) -> str:
-    """Return the commands that define, autostart or start this libvirt network or pool."""
-    tool = f"{virsh} {'net' if needed.kind == 'network' else 'pool'}"
-    if not needed.defined:
-        return f"define {needed.name} ({tool}-define)"
-    done = {"autostart": needed.autostart, "start": needed.active}
-    return "; ".join(f"{tool}-{act} {shlex.quote(needed.name)}" for act in done if not done[act])
+def _network_or_pool_advice(needed: LibvirtResource) -> str:
+    """Say whether to define, start or autostart this libvirt network or pool."""
+    steps = {"define": needed.defined, "start": needed.active, "autostart": needed.autostart}
+    missing = " and ".join(step for step, is_done in steps.items() if not is_done)
+    return f"{missing} the libvirt {needed.kind} {needed.name}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident=NAS_AFTER_POWER_LOSS)
@@ -435,17 +432,24 @@ def test_hooks_of_domains_can_run(
         "broken": "hook {path} cannot be executed (interpreter: {interpreter}), so no guest "
         "would start",
     }
-    fixes = {
-        "skipped": "chmod +x {path}  # or remove the hook if it is not needed",
-        "missing": "ls -l {path}  # restore its target, or remove the link",
-        "broken": "head -n 1 {path}  # put an existing interpreter in that line",
+    advice = {
+        "missing": "restore the target of the link {path}, or remove the link",
+        "broken": "put an existing interpreter in the first line of {path}",
     }
+    fixes = (
+        make_executable(hook.path).with_note("or remove the hook if it is not needed")
+        if hook.state == "skipped"
+        else Fix.advice(advice[hook.state].format(path=hook.path))
+        for hook in wrong
+    )
+    restart = Fix.advice(
+        "then restart the libvirt daemon, which looks for hooks only when it starts"
+    )
     expect(
         not wrong,
         "; ".join(description[it.state].format(**it.model_dump()) for it in wrong),
         evidence=asked.hooks.source,
-        fix=join_fixes(fixes[it.state].format(path=shlex.quote(it.path)) for it in wrong)
-        + "; then restart the libvirt daemon, which looks for hooks only when it starts",
+        fix=join_fixes([*fixes, restart]),
         touches=(libvirt_host, *_inventory_guest_names(inventory, libvirt_host, wanted)),
     )
 
@@ -573,8 +577,10 @@ def test_guests_that_ran_run_again(
             asked.ends.source,
             *(ends.guests[it.name].line for it, _ in stopped_unexpectedly),
         ),
-        fix="; ".join(f"{virsh} start {name}" for name in names)
-        + "  # or declare guests that should stay off with `running: false`",
+        fix=with_shell_comment(
+            join_fixes(GuestCommands("libvirt", name, virsh=virsh).start() for name in names),
+            "or declare guests that should stay off with `running: false`",
+        ),
         items=tuple(domain.name for domain, _ in stopped_unexpectedly),
         touches=(
             libvirt_host,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from ipaddress import ip_network
 from itertools import combinations
-from shlex import quote
 
 import pytest
 
 from blackstart.checking import Unproven, expect, maas_facts, value_of
 from blackstart.facts import Inventory, MaasFacts, MaasRackController, SiteFacts
+from blackstart.helpers.clusters import disable_maas_image_sync
 from blackstart.helpers.network import is_generated_by_maas, is_in_maas_zone, maas_dns_answers
 
 pytestmark = pytest.mark.check
@@ -68,8 +68,7 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
         bool(racks),
         "MAAS has no rack controller, so there is no DHCP server",
         evidence=source,
-        fix="add a rack controller: maas-rack register --url http://REGION:5240/MAAS --secret "
-        "SECRET",
+        fix="add a rack controller, and register it with the region",
     )
     services = {
         f"{name} of {rack.hostname}": service
@@ -105,8 +104,12 @@ def test_maas_services_run(maas: MaasFacts, inventory: Inventory) -> None:
         evidence=source,
         fix="on the MAAS host: snap logs -n=200 maas; if MAAS is installed from packages: "
         "journalctl -u 'maas-*'"
-        + "; if dhcpd reports that a server is already running: find /var/snap/maas -name "
-        "'dhcpd*.pid' -delete" * stale,
+        + (
+            "; if dhcpd reports that a server is already running, delete the stale dhcpd*.pid "
+            "below /var/snap/maas"
+            if stale
+            else ""
+        ),
         harms=_operations_restarting_maas(inventory),
     )
     unreported = {
@@ -146,7 +149,7 @@ def test_declared_names_are_in_maas(
         "will lose them when MAAS restarts",
         evidence=maas.dns_records.source,
         fix="; ".join(
-            f"maas ADMIN dnsresources create fqdn={name} ip_addresses={quote(' '.join(addresses))}"
+            f"in MAAS, add a DNS record for {name} with {' '.join(addresses)}"
             for name, addresses in unknown.items()
         ),
         harms=_operations_restarting_maas(inventory),
@@ -170,7 +173,7 @@ def test_subnets_do_not_overlap(maas: MaasFacts, inventory: Inventory) -> None:
         "MAAS subnets overlap, so the DNS server (named) would not start again: "
         f"{'; '.join(wrong)}",
         evidence=maas.subnets.source,
-        fix="delete the unused subnet: maas ADMIN subnet delete ID",
+        fix="delete the unused subnet in MAAS",
         harms=_operations_restarting_maas(inventory),
     )
 
@@ -192,7 +195,7 @@ def test_boot_images_are_whole(maas: MaasFacts) -> None:
         if lacking
         else "MAAS has no boot image",
         evidence=maas.images.source,
-        fix="import the images at a quiet time: maas ADMIN boot-resources import",
+        fix="import the images at a quiet time",
     )
 
 
@@ -207,6 +210,5 @@ def test_image_import_keeps_a_quiet_window(maas: MaasFacts) -> None:
         not value_of(maas.auto_imports_images),
         "MAAS imports boot images automatically every hour, which can exhaust memory at a bad time",
         evidence=maas.auto_imports_images.source,
-        fix="maas ADMIN maas set-config name=boot_images_auto_import value=false, "
-        "and run this from your own timer at night: maas ADMIN boot-resources import",
+        fix=disable_maas_image_sync(),
     )

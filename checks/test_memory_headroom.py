@@ -58,8 +58,7 @@ def test_guests_fit_their_host(
             else ""
         ),
         evidence=(memory.source, proxmox.guests.source),
-        fix="give the guests less memory (qm set VMID --memory MIB), or move a guest to another "
-        "node",
+        fix="give the guests less memory, or move a guest to another node",
     )
     require_visible_to_token(proxmox, "/vms")
 

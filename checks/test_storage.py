@@ -10,7 +10,6 @@ network storage is unproven.
 from __future__ import annotations
 
 import re
-from shlex import quote
 
 import pytest
 
@@ -31,13 +30,15 @@ from blackstart.facts import (
     SiteFacts,
 )
 from blackstart.helpers.clusters import service_by_critical_guest
-from blackstart.helpers.findings import storage_not_active_cause
+from blackstart.helpers.findings import Fix, join_fixes, storage_not_active_cause
 from blackstart.helpers.guests import (
     GuestVolume,
     find_proxmox_guest,
     node_facts,
+    proxmox_guest_commands,
     require_storage_state_known,
     require_visible_to_token,
+    set_storage_option,
     storage_definitions,
     volumes_needed_to_start,
 )
@@ -139,10 +140,7 @@ def test_thin_pools_have_room(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         f"LVM thin pool nearly full on {hypervisor}: {', '.join(full.values())}; a full pool can "
         "damage its volumes",
         evidence=pools.source,
-        fix="enlarge the pool: "
-        + "; ".join(
-            f"lvextend -L +SIZE {it}, or lvextend --poolmetadatasize +SIZE {it}" for it in full
-        ),
+        fix=f"enlarge the data or the metadata of {', '.join(full)} (lvmthin(7))",
     )
 
 
@@ -164,8 +162,7 @@ def test_zfs_pools_are_healthy(hypervisor: str, proxmox: ProxmoxFacts) -> None:
         + ", ".join(f"ZFS pool {name} is {health}" for name, health in unhealthy.items())
         + f" on {hypervisor}",
         evidence=pools.source,
-        fix="zpool status -x  # replace the disk that it reports: "
-        + "; ".join(f"zpool replace {quote(name)} OLD NEW" for name in unhealthy),
+        fix="zpool status -x  # replace the disk that it reports",
         harms=("cold-start",) if works else None,
     )
 
@@ -206,7 +203,9 @@ def test_directory_store_on_a_mount_says_so(
         + f" lacks is_mountpoint, so {hypervisor} would write to an empty directory if the mount "
         "fails",
         evidence=(proxmox.storages.source, host.mounts.source),
-        fix="; ".join(f"pvesm set {it.name} --is_mountpoint {quote(at)}" for it, at in silent),
+        fix=join_fixes(
+            set_storage_option(storage.name, "is_mountpoint", path) for storage, path in silent
+        ),
     )
     require_visible_to_token(proxmox, "/storage")
 
@@ -350,7 +349,7 @@ def test_critical_guest_is_not_on_the_network(
         f"guest {guest} serves {serves[guest]}, but cannot start until its network storage is up: "
         f"{', '.join(remote.values())}",
         evidence=(proxmox.storages.source, *([host.mounts.source] if host else [])),
-        fix="; ".join(
+        fix=join_fixes(
             _move_to_local_storage_fix(row, item) for item in used if item.store in remote
         ),
     )
@@ -371,15 +370,17 @@ def _mounts_required_at_boot(boot: HostBootFacts) -> set[str]:
     return {it.path for it in lines} | {it.where for it in units if it.name in required}
 
 
-def _move_to_local_storage_fix(row: ProxmoxGuest, item: GuestVolume) -> str:
+def _move_to_local_storage_fix(row: ProxmoxGuest, item: GuestVolume) -> Fix:
     """Return instructions for moving a guest's volume to local storage, or ejecting a CD-ROM."""
+    if item.is_cloud_init:
+        return Fix.advice(f"recreate the cloud-init drive {item.key} on local storage")
     if item.cdrom:
-        return f"qm set {row.vmid} --{item.key} none,media=cdrom"
+        eject = proxmox_guest_commands(row).set_option(item.key, "none,media=cdrom")
+        return eject.as_advice("if the guest does not run from that image")
     if item.is_read:
-        return f"copy {item.volid} to local storage, and point the guest at the copy"
-    if row.kind == "qemu":
-        return f"qm disk move {row.vmid} {item.key} LOCAL-STORE"
-    return f"with the container shut down: pct move-volume {row.vmid} {item.key} LOCAL-STORE"
+        return Fix.advice(f"copy {item.volid} to local storage, and point the guest at the copy")
+    condition = "" if row.kind == "qemu" else "with the container shut down, "
+    return Fix.advice(f"{condition}move {item.key} of guest {row.vmid} to local storage")
 
 
 def _storages_of_node(proxmox: ProxmoxFacts, node: str) -> list[ProxmoxStorageConfig]:

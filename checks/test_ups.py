@@ -43,7 +43,7 @@ from blackstart.helpers.power import (
 pytestmark = pytest.mark.check
 
 MONITORS = ("nut-monitor.service", "nut-client.service", "upsmon.service")
-RESTART = "systemctl restart nut-monitor.service"
+RESTART = "restart nut-monitor.service"
 RESERVE_PERCENT = 50
 STAY_OFF = "machines stay off if mains power returns before the battery is empty"
 RETURN_WITHOUT_MAINS = ("OR500", "VALUE600", "CP1500EPFCLCD", "CP1500EPFLCD")
@@ -202,8 +202,7 @@ def test_ups_orders_no_shutdown(host: str, host_boot_facts: BootFactsByHost) -> 
             for it in forced
         ),
         evidence=facts.ups.source,
-        fix="once the power is back, restart the NUT service on the UPS server; with systemd: "
-        "systemctl restart nut-server.service",
+        fix="once the power is back, restart NUT (nut-server.service) on the UPS server",
     )
     kept = [it.name for it in monitored if it.keeps_order]
     expect(
@@ -252,7 +251,7 @@ def test_reboot_leaves_the_ups_outlets_on(host: str, host_boot_facts: BootFactsB
             fix=f"set MODE=standalone (netserver if there are clients) in {folder}/nut.conf, or, "
             f"if the UPS is not used here, comment out its section in {folder}/ups.conf"
             if software.cuts_without_a_flag
-            else f"rm {software.flag}",
+            else f"delete the file {software.flag}",
             harms=("cold-start", f"reboot:{host}"),
         )
 
@@ -352,8 +351,7 @@ def test_ups_is_told_to_cut_its_outlets(
         fix = f"remove `exit 99` from {monitor.directory}/killpower"
     elif monitor.hooks is not None and not any(hook.cuts for hook in monitor.hooks):
         why = "no shutdown hook sends the power-off command"
-        fix = f"reinstall the package {package}, which contains the hook (Debian: apt-get install "
-        fix += f"--reinstall {package})"
+        fix = f"reinstall the package {package}, which contains the hook"
     elif why:
         fix = f"keep {monitor.flag} and {monitor.directory} on the root file system; on an "
         fix += "appliance, install the vendor's update"
@@ -369,7 +367,7 @@ def test_ups_is_told_to_cut_its_outlets(
         fix = (
             f"set primary in the MONITOR line of {file}, and `upsmon primary` for that line's user "
         )
-        fix += f"in upsd.users; then systemctl restart nut-server.service; {RESTART}"
+        fix += f"in upsd.users; then restart nut-server.service; {RESTART}"
     expect(
         not why,
         f"the UPS is not told to cut its outlets after a shutdown, because {why}: {STAY_OFF}",
@@ -420,7 +418,8 @@ def test_host_returns_when_the_mains_return_early(
     if obstacle := shutdown_hook_obstacle(facts, monitor):
         fix += f"; this needs the shutdown hook of nut-server and POWERDOWNFLAG ({obstacle})"
     own_hook = f"add an executable script to /lib/systemd/system-shutdown that, if {monitor.flag} "
-    own_hook += f"exists, sleeps (seconds: {seconds}) and runs: systemctl reboot --force --force"
+    own_hook += f"exists, sleeps (seconds: {seconds}) and then reboots "
+    own_hook += "with systemctl's option --force given twice"
     if monitor.program != "nut":
         fix = own_hook
     elif monitor.ignores_poweroff_wait and not obstacle:
@@ -495,7 +494,7 @@ def test_no_battery_timer_stops_a_host_alone(
         )
         after = "" if timer.after_s is None else f" after {timer.after_s:g} s"
         if monitor.program != "nut":
-            fix = f"set TIMEOUT 0 in {timer.file}; then systemctl restart apcupsd.service"
+            fix = f"set TIMEOUT 0 in {timer.file}; then restart apcupsd.service"
         elif primary:
             fix = f"make {timer.script} run `upsmon -c fsd` for {timer.name} instead"
         else:
@@ -574,7 +573,7 @@ def test_ups_delays_bring_the_power_back(
             False,
             f"the UPS {name} {wrong}",
             evidence=(ups.file, ups.asked),
-            fix=f"in [{name}] of {ups.file.partition(': ')[2]} {change}; then systemctl restart "
+            fix=f"in [{name}] of {ups.file.partition(': ')[2]} {change}; then restart "
             f"nut-driver@{name}.service",
         )
 
@@ -596,18 +595,15 @@ def test_battery_has_a_reserve_when_hosts_start(
         if ups.apcupsd:
             level = ups.options.get("BATTERYLEVEL")
             fix = f"set BATTERYLEVEL {RESERVE_PERCENT} in {monitor.monitor_file}; then "
-            fix += "systemctl restart apcupsd.service"
+            fix += "restart apcupsd.service"
         else:
             cosmetic = "override.battery.charge.low" in ups.options and not ups.ignores_own_low
             level = None if cosmetic else ups.values.get("battery.charge.low")
             fix = f"in [{name}] of {monitor.directory}/ups.conf add ignorelb and "
             fix += f"override.battery.charge.low = {RESERVE_PERCENT}; then "
-            fix += f"systemctl restart nut-driver@{name}.service"
+            fix += f"restart nut-driver@{name}.service"
             if "battery.charge.restart" in ups.values:
-                fix = (
-                    f"upsrw -s battery.charge.restart=30 {name} (it prompts for a user from "
-                    "upsd.users)"
-                )
+                fix = f"set battery.charge.restart of the UPS {name} to 30, with upsrw(8)"
             elif not ups.positive("battery.charge", most=100).known:
                 fix = (
                     "give upssched a timer that runs `upsmon -c fsd` after a few minutes; it needs "
@@ -840,7 +836,7 @@ def test_wake_on_lan_reaches_its_hosts(
             any("g" in it.wake_on for it in aimed_at),
             f"this host could not wake {name}: Wake-on-LAN is not enabled on its NIC",
             evidence=(*evidence, f"ssh {name}: ethtool"),
-            fix=f"on {name}, now and at each boot: ethtool -s {aimed_at[0].name} wol g",
+            fix=f"on {name}, turn on Wake-on-LAN (mode g) for {aimed_at[0].name}, now and at boot",
             touches=(name,),
         )
     if unverified:

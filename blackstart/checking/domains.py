@@ -6,7 +6,6 @@ libvirt tries each start only once.
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -17,7 +16,6 @@ from blackstart.checking.addresses import (
     is_interface_up_before_unit,
     units_creating_interface,
 )
-from blackstart.checking.fixes import add_drop_in_command
 from blackstart.errors import Unproven
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
@@ -30,6 +28,8 @@ from blackstart.model.hosts.units import (
 )
 from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
 from blackstart.model.hypervisors.libvirt_guests import LibvirtConnection
+from blackstart.model.repairs.drop_ins import start_after
+from blackstart.model.results.fixes import DAEMON_RELOAD_COMMAND
 from blackstart.model.snapshots.readiness import LibvirtFacts
 
 LIBVIRT_HOOKS_DIRECTORY = "/etc/libvirt/hooks/"
@@ -116,8 +116,9 @@ class LibvirtBootPredictor:
                 return unit.name
         raise Unproven(f"{self.boot.units.source}: the start order of {names[0]} could not be read")
 
-    def _ordering_fix(self, *lines: str) -> str:
-        return add_drop_in_command(self._libvirt_unit(), "order", "[Unit]", *lines)
+    def _ordering_fix(self, provider: str) -> str:
+        predecessors = units_ordered_before(value_of(self.boot.units), provider)
+        return start_after(self._libvirt_unit(), provider, predecessors=predecessors)
 
     def _creation_trouble(
         self, need: LibvirtDomainRequirement, files: tuple[str, ...], otherwise: BootResourceProblem
@@ -168,7 +169,7 @@ class LibvirtBootPredictor:
             )
             return BootResourceProblem(f"is created by {maker}, which starts after libvirt", fix)
         why = f"is created by {maker}, which libvirt does not wait for"
-        return BootResourceProblem(why, self._ordering_fix(f"After={maker}"), certain=False)
+        return BootResourceProblem(why, self._ordering_fix(maker), certain=False)
 
     def _interface_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
         if need.network:
@@ -220,7 +221,7 @@ class LibvirtBootPredictor:
         networks = {it.name: it for it in value_of(self.domains.needed) if it.kind == "network"}
         if name in networks and networks[name].autostart:
             return None
-        fix = f"{self.connection.by_hand} net-autostart {shlex.quote(name)}"
+        fix = f"turn on autostart for the libvirt network {name}"
         if name not in networks or not networks[name].defined:
             fix = f"define the libvirt network {name} and enable its autostart"
         return BootResourceProblem(f"belongs to the network {name}, which has no autostart", fix)
@@ -231,7 +232,7 @@ class LibvirtBootPredictor:
             card is not None and is_interface_up_before_unit(card, self.boot, self._libvirt_unit())
         ):
             return None
-        fix = self._ordering_fix("Wants=network-online.target", "After=network-online.target")
+        fix = self._ordering_fix("network-online.target")
         return BootResourceProblem("may not be up yet when libvirt starts", fix, certain=False)
 
     def _path_trouble(self, need: LibvirtDomainRequirement) -> BootResourceProblem | None:
@@ -290,8 +291,7 @@ class LibvirtBootPredictor:
             for it in units
         ):
             return None
-        # Use only After=: with RequiresMountsFor=, one failed mount keeps every guest off.
-        fix = self._ordering_fix(f"After={name}") if name else "systemctl daemon-reload"
+        fix = self._ordering_fix(name) if name else DAEMON_RELOAD_COMMAND
         # A network mount waits for an address and libvirt does not, so the mount is always late.
         # The mount point itself exists anyway.
         certain = fstab.is_network_fstype(mount.fstype) and need.real != mount.target

@@ -20,8 +20,10 @@ from blackstart.model.hypervisors.proxmox_facts import (
     ProxmoxStorageState,
     ProxmoxVolume,
 )
-from blackstart.model.hypervisors.proxmox_privileges import grant
 from blackstart.model.hypervisors.restore_points import restorable_backups
+from blackstart.model.repairs.guests import GuestCommands
+from blackstart.model.repairs.proxmox import set_storage_option
+from blackstart.model.repairs.proxmox_privileges import grant
 from blackstart.model.results.cause import FindingRootCause, storage_not_active_cause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
@@ -189,8 +191,8 @@ def _require_volume_visible(proxmox: ProxmoxFacts, row: ProxmoxGuest, item: Gues
     if declared.content and item.content not in declared.content:
         raise Unproven(
             f"storage {declared.name} does not list {item.content} because that content type is "
-            f"not enabled on it: pvesm set {declared.name} --content "
-            f"{','.join((*declared.content, item.content))}"
+            "not enabled on it",
+            fix=set_storage_option(declared.name, "content", *declared.content, item.content),
         )
     if item.content in _SHOWN_TO_AUDITORS:
         return
@@ -209,6 +211,11 @@ def _require_volume_visible(proxmox: ProxmoxFacts, row: ProxmoxGuest, item: Gues
         f"the API token could not see {item.volid} even if it existed: to grant access, "
         f"run {needed}"
     )
+
+
+def proxmox_guest_commands(guest: ProxmoxGuest) -> GuestCommands:
+    """Return the builder of the fixes for a Proxmox VE guest."""
+    return GuestCommands("proxmox", guest.vmid, is_vm=guest.kind == "qemu")
 
 
 def grant_privileges_command(proxmox: ProxmoxFacts, path: str) -> str:

@@ -220,5 +220,5 @@ def find_node_name_change(node: KubernetesNode) -> Iterator[KubernetesWorkloadRi
             name,
             f"the hostname is {names[-1]}, so the Kubernetes node {name} would return under that "
             "name, without its pods and local volumes",
-            f"hostnamectl set-hostname {name}  # or set the kubelet's node name to {name}",
+            f"set the hostname in /etc/hostname, or the kubelet's node name, to {name}",
         )

@@ -48,6 +48,7 @@ from blackstart.errors import DriverError, JournalError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph
+from blackstart.model.repairs.proxmox import force_quorum
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.document import did_you_mean
 from blackstart.model.site.inventory import Inventory
@@ -379,7 +380,7 @@ def _quorum_refusals(
     lost: str, proxmox: ProxmoxFacts, facts: SiteFacts
 ) -> Iterator[UnrestorableGuest]:
     """Yield a refusal if losing the host costs quorum, without which nothing can be restored."""
-    remedy = "once the lost node is permanently off, run `pvecm expected 1` on a remaining node"
+    remedy = f"once the lost node is permanently off, run `{force_quorum(1)}` on a remaining node"
     try:
         if lost not in value_of(proxmox.votes).nodes:
             return

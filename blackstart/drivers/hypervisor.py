@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
@@ -107,9 +106,9 @@ class SshHypervisorDriver(HypervisorDriver, Generic[F_co]):
     """The name of the command-line tool, shown as the source of facts."""
 
     def fix_for(self, error: str, user: str) -> str:
-        """Return the command that fixes or explains an error of the command-line tool."""
+        """Return the advice for an error of the command-line tool."""
         fix = next(it for sign, it in self.fixes.items() if sign in error)
-        return fix.format(user=shlex.quote(user))
+        return fix.format(user=user)
 
     def connect(self, wires: DriverDependencies) -> HypervisorDriverSet | None:
         """Build the guest control, if any node is declared with this hypervisor."""

@@ -26,6 +26,8 @@ from blackstart.model.hypervisors.high_availability import (
     replica_failover_harm_and_fix,
     why_survivors_would_not_fence,
 )
+from blackstart.model.repairs.maas import disable_maas_image_sync
+from blackstart.model.repairs.proxmox import run_replication, set_ha_maintenance, start_ha_guest
 from blackstart.model.site.redundancy import declared_guest_clusters, service_by_critical_guest
 from blackstart.model.snapshots.precondition_facts import restart_after_ha_error_command
 from blackstart.observe.clusters.kinds.proxmox import proxmox_cluster_of_node
@@ -41,6 +43,7 @@ __all__ = [
     "active_ha_guests",
     "cluster_evidence",
     "declared_guest_clusters",
+    "disable_maas_image_sync",
     "expect_no_ruling_with_outcome",
     "expect_redundancy",
     "failover_targets",
@@ -60,7 +63,10 @@ __all__ = [
     "replica_failover_harm_and_fix",
     "require_cluster_views",
     "restart_after_ha_error_command",
+    "run_replication",
     "service_by_critical_guest",
+    "set_ha_maintenance",
+    "start_ha_guest",
     "unjudged_cluster_software",
     "unshared_mount_points",
     "why_survivors_would_not_fence",

@@ -15,6 +15,7 @@ from blackstart.checking.guests import (
     is_ha_managed,
     missing_volumes,
     node_facts,
+    proxmox_guest_commands,
     require_storage_state_known,
     require_visible_to_token,
     storage_definitions,
@@ -60,6 +61,13 @@ from blackstart.model.hypervisors.restore_points import (
     is_backup_unfinished,
     restorable_backups,
 )
+from blackstart.model.repairs.guests import GuestCommands
+from blackstart.model.repairs.proxmox import (
+    back_up_guest,
+    create_vm_drive,
+    repeat_missed_backups,
+    set_storage_option,
+)
 from blackstart.model.site.census import is_undeclared, without_undeclared_guests
 from blackstart.model.site.placement import declared_node
 
@@ -71,9 +79,12 @@ __all__ = [
     "INCUS_STARTUP_UNIT",
     "LIBVIRT_HOOKS_DIRECTORY",
     "VOTING_QDEVICE_STATES",
+    "GuestCommands",
     "GuestVolume",
     "LibvirtBootPredictor",
+    "back_up_guest",
     "backup_damage",
+    "create_vm_drive",
     "declared_node",
     "device_rules_with_dynamic_major",
     "files_run_by_hooks",
@@ -102,10 +113,13 @@ __all__ = [
     "parse_property_string",
     "pinned_machine_version",
     "proxmox_cluster_members",
+    "proxmox_guest_commands",
+    "repeat_missed_backups",
     "require_storage_state_known",
     "require_visible_to_token",
     "restorable_backups",
     "safe_domain_name_or_uuid",
+    "set_storage_option",
     "storage_definitions",
     "storage_problem",
     "storage_problem_fix",

@@ -9,6 +9,7 @@ from blackstart.checking.kubernetes import (
     find_node_name_change,
     find_unstartable_pods,
 )
+from blackstart.model.repairs.workloads import uncordon_node
 
 __all__ = [
     "expect_no_kubernetes_risks",
@@ -18,4 +19,5 @@ __all__ = [
     "find_edits_that_k3s_reverts",
     "find_node_name_change",
     "find_unstartable_pods",
+    "uncordon_node",
 ]

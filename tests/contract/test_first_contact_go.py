@@ -79,7 +79,7 @@ class Owner:
 
     def copies_the_configuration(self) -> None:
         """``tar``, as printed; the NAS then shows the archive."""
-        assert "inspect   create a backup: tar -C / -cf FILE etc/pve" in self.said
+        assert "inspect   create a tar archive of /etc/pve" in self.said
         copies = self.home / "copies"
         copies.mkdir()
         root = self.node.etc_pve.parent

@@ -95,7 +95,7 @@ class Owner:
         """The arguments of each call of pveum."""
         done = subprocess.run(
             ["bash"],
-            input=f"HISTFILE=\n{PVEUM}{line}\n",
+            input=f"HISTFILE=\n{PVEUM}{line}\n".replace("/etc/pve/", ""),
             cwd=self.etc_pve,
             capture_output=True,
             text=True,
@@ -161,6 +161,15 @@ def test_a_deeper_entry_is_named_and_nobody_else_gains_or_loses(owner: Owner) ->
     assert owner.doctor().said == ENOUGH
     assert owner.may("/storage/local", USER) >= ROLES["Administrator"]
     assert owner.may("/vms/999") == ROLES["PVEAuditor"]
+
+
+@pytest.mark.parametrize(("member", "is_granted"), [(USER, False), (f"out{USER}", True)])
+def test_user_gets_no_role_that_would_replace_those_of_its_group(owner, member, is_granted):
+    fix = owner.doctor().fix
+    owner.has(f"group:admins:ann@pve,{member}::")
+    calls = owner.types(fix)
+    assert f"acl modify / --tokens {TOKEN} --roles Blackstart" in calls
+    assert (f"acl modify / --users {USER} --roles Blackstart" in calls) is is_granted
 
 
 def test_power_over_guests_is_needed_only_with_consent(owner: Owner) -> None:

@@ -147,7 +147,7 @@ def test_service_restart_is_distinguished_from_boots_and_shutdowns(past: PastBoo
 def test_user_without_journal_access_gets_an_error_with_the_usermod_fix(host: Machine) -> None:
     fact = observed(Through(host, "setpriv --reuid=65534 --regid=65534 --clear-groups"))
     assert not fact.known
-    assert "usermod -aG systemd-journal" in str(fact.error)
+    assert "to the group systemd-journal" in str(fact.error)
 
 
 def test_current_boot_is_read_from_systemd_when_the_journal_is_missing(

@@ -142,7 +142,7 @@ def played(site, history, lost):
     assert set(site.ups.outage_progress().lost) == lost
     assert fault.prove_healed(site, plan).holds == (not lost)
     lines = plan.parameters["foretold"]
-    return [line.removeprefix("fix: ") for line in lines if line.startswith("fix: ")]
+    return [line.removeprefix("inspect: ") for line in lines if line.startswith("inspect: ")]
 
 
 @pytest.mark.parametrize("name", FLAWS)

@@ -21,19 +21,6 @@ from tests.rack.verify_commands import BACKUPS_S, RESET_S, VERIFY_S, _idle, type
 from tests.support.rack.command import eventually, on, rack, slowness
 from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
 
-WAITS = """\
-cat >/etc/systemd/system/uplink-wait-online.service <<'UNIT'
-[Unit]
-Before=network-online.target pve-guests.service
-[Service]
-Type=oneshot
-RemainAfterExit=yes
-ExecStart=/bin/sleep 120
-[Install]
-WantedBy=multi-user.target
-UNIT
-systemctl enable uplink-wait-online.service && sync
-"""
 LEAST_GAIN_S = 20.0
 """More than two reboots of the rack usually differ by."""
 
@@ -56,7 +43,6 @@ CASES = (
         "pve2",
         "pct set 120 --startup order=1,up=120 && pct set 103 --startup order=2",
     ),
-    Case("slow-unit", "pve2", WAITS),
 )
 
 

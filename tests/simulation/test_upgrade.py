@@ -153,7 +153,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
         {"before": {"packages": HAD | {"app:all": "0"}}},
         {},
         "unproven: the backup has different packages than box has now (app:all); make a new one on "
-        "a1: vzdump 101 --storage pbs --remove 0",
+        "a1: vzdump 101 --storage pbs --mode snapshot --remove 0 --prune-backups keep-all=1",
     ),
     "backup old in others": ({}, {"installed": HAD | {"tool:all": "5"}}, "pass"),
     "no room": ({"on": {"receive": lambda: FULL}}, {}, "unproven: the copy has no disk space"),

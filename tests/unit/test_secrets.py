@@ -93,7 +93,7 @@ class TestRefusals:
     def test_open_to_everybody(self, mode: int, file: Path) -> None:
         file.chmod(mode)
         said = self.refused(f"file:{file}")
-        assert f"every user can access {file} (mode {mode:04o}); run: chmod o= {file}" in said
+        assert f"every user can access {file} (mode {mode:04o}); give it mode 0600" in said
         with pytest.raises(UsageError, match="every user can access"):
             resolve_path(f"file:{file}", None)
 

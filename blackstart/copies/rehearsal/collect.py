@@ -69,7 +69,7 @@ def _newest_backup(
     return UnrestorableGuest(
         guest=guest,
         why=f"{what} ({'; '.join(sources)})",
-        remedy=f"vzdump {row.vmid} --storage STORE --mode snapshot --remove 0",
+        remedy=f"back up guest {row.vmid} on {row.node}, and add it to a backup job",
     )
 
 

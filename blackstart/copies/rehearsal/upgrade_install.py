@@ -31,6 +31,7 @@ from blackstart.copies.rehearsal.upgrade_session import (
 )
 from blackstart.copies.rehearsal.upgrade_transfer import UpgradeFileTransfer
 from blackstart.errors import DriverError
+from blackstart.model.repairs.proxmox import back_up_guest
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.predict.upgrades.installed import (
@@ -316,7 +317,7 @@ class GuestUpgradeRunner:
 
     def _outdated_backup_error(self, what: str) -> UpgradeAbortedError:
         point = self._copy.point
-        again = f"vzdump {point.vmid} --storage {point.archive.partition(':')[0]} --remove 0"
+        again = back_up_guest(point.vmid, point.archive.partition(":")[0])
         return UpgradeAbortedError(
             f"the backup has {what}; make a new one on {point.node}: {again}", proven=False
         )

@@ -331,7 +331,7 @@ class DrillExecutor:
                         reason=reason,
                         evidence=(f"{AFFECTED}: {key}",),
                         path=service_path(self._fault.target, key),
-                    )
+                    ).with_fix(proof.fixes.get(key, ""))
                 )
         elif not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"

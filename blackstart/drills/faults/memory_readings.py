@@ -67,8 +67,8 @@ def require_no_userspace_oom_killer(site: SiteDrivers, host: str) -> None:
         )
         raise Rejected(
             f"{host}: {', '.join(found)} kills processes on low memory before the kernel does, "
-            "and could kill every guest or service; before the drill, run: "
-            f"systemctl stop {units}; start it again afterwards"
+            "and could kill every guest or service; before the drill, "
+            f"stop {units}; start it again afterwards"
         )
 
 

@@ -10,6 +10,7 @@ from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_properties
 from blackstart.model.faults.service_target import ServiceKind
 from blackstart.model.faults.undo import ENGINE_RUNS
+from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
 
 READ_TIMEOUT_S = paced(15.0)
@@ -31,7 +32,7 @@ def advise(site: SiteDrivers, host: str, kind: ServiceKind, name: str) -> str:
     except DriverError:
         output = ""
     state = parse_properties(output.split())
-    return _advise_unit(quoted, state) if kind == "unit" else _advise_container(quoted, state)
+    return _advise_unit(quoted, state) if kind == "unit" else _advise_container(name, state)
 
 
 def _advise_unit(unit: str, state: Mapping[str, str]) -> str:
@@ -61,7 +62,8 @@ def _advise_unit(unit: str, state: Mapping[str, str]) -> str:
 
 def _advise_container(name: str, state: Mapping[str, str]) -> str:
     policy, status = state.get("Restart") or "no", state.get("Status")
-    always = f"docker update --restart always {name}, or `restart: always` in its Compose file"
+    update = set_restart_policy(name, policy="always")
+    always = f"{update}, or `restart: always` in its Compose file"
     if status == "running":
         fix = (
             "Docker restarts a container only when its main process ends; make that process exit "
@@ -71,7 +73,7 @@ def _advise_container(name: str, state: Mapping[str, str]) -> str:
     if status is None:
         return "Docker does not answer; check it: systemctl status docker"
     if status == "restarting" or policy == "always":
-        return f"it does not stay up; see its log: docker logs --tail 50 {name}"
+        return f"it does not stay up; see its log: docker logs --tail 50 {shlex.quote(name)}"
     if policy == "unless-stopped":  # after its own crash, Docker 20.10 marks containers as stopped
         return f"{always}; unless-stopped may not survive a crash of Docker"
     if policy == "on-failure" and state.get("ExitCode") == "0":

@@ -326,7 +326,7 @@ def _redeploy_from_labels(
         raise Rejected(
             f"{declared.guest}: the deployment of {name} cannot be repeated (unusable "
             f"settings: {wrong}); "
-            "deploy it from files: docker compose --file FILE up --detach"
+            "deploy it from Compose files"
         ) from error
 
 

@@ -30,6 +30,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep
+from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)
@@ -128,7 +129,7 @@ class _SelfHealingContainerFault(_ContainerFault):
             return FaultConfirmation(
                 False,
                 f"{name} is {state.status}, and has no restart policy; set `restart:` in its "
-                f"Compose file, or run: docker update --restart unless-stopped {self.container}",
+                f"Compose file, or run: {set_restart_policy(self.container)}",
             )
 
         timeout_s = paced(self.within_s)

@@ -8,6 +8,7 @@ from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.drills.preconditions.running_work import CONSOLES
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import RunningProxmoxTask
 
@@ -50,7 +51,7 @@ def lock_problems(
                     key=name,
                     text=f"guest {name} is locked ({lock})",
                     reason="a reboot would interrupt its backup" if goes_down else share,
-                    fix=f"{own.tool.name} unlock {own.id}",
+                    fix=GuestCommands("proxmox", own.id, own.tool.name == "qm").unlock(),
                     host=guest.node,
                 )
             )

@@ -27,8 +27,8 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
 
 _FIXES = {
-    NOT_RUNNING: f"systemctl start {INCUS_DAEMON_UNIT}",
-    NO_ACCESS: "usermod -aG incus-admin {user}",
+    NOT_RUNNING: f"start {INCUS_DAEMON_UNIT}, which also starts its networks and instances",
+    NO_ACCESS: "add {user} to the group incus-admin",
     CLUSTERED: (
         "see `incus cluster list`; remove `api: incus` and the node's guests from the inventory"
     ),

@@ -219,8 +219,7 @@ class IpmiPowerDriver:
                 host,
                 f"does not give user {endpoint.user} the privilege level Operator, which is needed "
                 f"to switch the power ({said})",
-                "raise the user's privilege level on the BMC: ipmitool channel "
-                "setaccess CHANNEL USERID privilege=3",
+                "raise the user's privilege level on the BMC to Operator",
             )
         if any(words in said for words in LOGIN):
             return self._rejection(

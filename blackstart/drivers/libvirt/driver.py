@@ -20,10 +20,10 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import LibvirtFacts
 
 _FIXES = {
-    domains.NO_VIRSH: "apt install libvirt-clients",
-    NOT_STARTED: "systemctl start libvirtd.service || systemctl start virtqemud",
-    "ermission denied": "usermod -aG libvirt {user}",
-    "authentication": "usermod -aG libvirt {user}",
+    domains.NO_VIRSH: "the package libvirt-clients is missing",
+    NOT_STARTED: "start libvirtd.service or virtqemud.service, which also starts the guests",
+    "ermission denied": "add {user} to the group libvirt",
+    "authentication": "add {user} to the group libvirt",
     "": "systemctl status libvirtd.service virtqemud.service",
 }
 _OWN_WORDS = frozenset(

@@ -22,7 +22,7 @@ from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
 from blackstart.drivers.proxmox.pvesh import ROOT
 from blackstart.drivers.proxmox.responses import Json
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.hypervisors.proxmox_privileges import (
+from blackstart.model.repairs.proxmox_privileges import (
     NO_ACCESS,
     PRIVILEGES,
     assign_role_command,
@@ -31,6 +31,7 @@ from blackstart.model.hypervisors.proxmox_privileges import (
     remove_no_access_command,
     token_and_its_user,
 )
+from blackstart.model.results.fixes import chain
 from blackstart.model.values.observed import Observed
 
 _FORBIDDEN = re.compile(r"403 Permission check failed \((/[^,]*), ([A-Za-z.|]+)\)")
@@ -281,7 +282,7 @@ class TokenPermissions:
                 steps.append(remove_no_access_command(path, barred))
             if holders := self._holders_without_inheritance(path):
                 steps.append(assign_role_command(path, holders))
-        return " && ".join(steps)
+        return chain(*steps)
 
     def hidden_paths(self) -> Iterator[str]:
         """Yield the individual paths that are hidden from the token.
@@ -300,7 +301,7 @@ class TokenPermissions:
             return remove_no_access_command(path, barred)
         role = define_role_command(_guest_agent_need(release()).privileges[0])
         holders = self._holders_without_inheritance(path) or token_and_its_user(self.who)
-        return f"{role} && {assign_role_command(path, holders)}"
+        return chain(role, assign_role_command(path, holders))
 
     def _required_needs(self, release: str) -> tuple[RequiredApiPermission, ...]:
         hides = any(self._lacks_on_path(SNIPPETS, path) for path in (SNIPPETS.path, *self.granted))

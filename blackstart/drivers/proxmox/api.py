@@ -38,6 +38,7 @@ from blackstart.drivers.https import (
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import call_with_timeout, combine_errors, first_success
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
+from blackstart.model.repairs.units import start_units
 from blackstart.pace import paced, timeout_factor
 
 CONNECT_S = paced(2.0)
@@ -363,7 +364,8 @@ def _describe_stopped_services(asked: str, about: str) -> str:
     """
     units = "pvedaemon" if asked == about else "pveproxy or pvedaemon"
     names = units.replace(" or", "")
-    return f"{units} is not running on {about}: systemctl status {names}; systemctl start {names}"
+    start = start_units(*names.split())
+    return f"{units} is not running on {about}: systemctl status {names}; {start}"
 
 
 def _api_error_message(error: ResourceException) -> str:

@@ -39,7 +39,7 @@ from blackstart.model.hypervisors.proxmox_facts import (
     offline_node_facts,
     unknown_proxmox_facts,
 )
-from blackstart.model.hypervisors.proxmox_privileges import PRIVILEGES
+from blackstart.model.repairs.proxmox_privileges import PRIVILEGES
 from blackstart.model.values.ip_addresses import address_or_none
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced, scaled_monotonic

@@ -313,7 +313,7 @@ def _default_fix(error: Exception, host: str, target: SshTarget) -> str:
     match error:
         case ConnectionRefusedError():
             return (
-                f"on the console of {host}: systemctl start ssh; or correct its address or `port:`"
+                f"start sshd from the console of {host}; or correct its address or `port:`"
                 f" in the inventory ({target.address}:{target.port})"
             )
         case AuthenticationException():

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import math
 from typing import Any
-from urllib.parse import quote
 
 from requests.auth import AuthBase, HTTPBasicAuth, HTTPDigestAuth
 
@@ -60,10 +59,10 @@ class ShellyOutletDriver(PowerOutletDriver):
         channel = self._declared.channel
         if self._is_rpc_device():
             key, config = "initial_state", self._get("rpc/Switch.GetConfig", id=channel)
-            fix = f"rpc/Switch.SetConfig?id={channel}&config=" + quote('{"initial_state":"on"}')
+
         else:
             key, config = "default_state", self._get(f"settings/relay/{channel}")
-            fix = f"settings/relay/{channel}?default_state=on"
+
         value = str(config.get(key))
         switches_on, setting = _SWITCHES_ON.get(value), f"{key} is {config.get(key)!r}"
         if value in _FOLLOWS_INPUT and (switches_on := self._read_input()) is not None:
@@ -72,7 +71,9 @@ class ShellyOutletDriver(PowerOutletDriver):
             # The documentation does not say whether this timer starts at power-on.
             switches_on, setting = None, f"{setting}, but auto_on is set"
         return PowerOnSetting(
-            switches_on=switches_on, setting=setting, fix=self._declared.curl_command(fix)
+            switches_on=switches_on,
+            setting=setting,
+            fix=f"in the plug's settings, set {key} of channel {channel} to on",
         )
 
     def off_for(self, host: str, seconds: float) -> None:  # noqa: ARG002

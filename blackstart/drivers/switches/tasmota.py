@@ -31,7 +31,6 @@ class TasmotaOutletDriver(PowerOutletDriver):
         super().__init__(node, f"the Tasmota plug of {node} ({declared.url})")
         self._url = f"{declared.url}/cm"
         self._relay = declared.relay
-        self._power_on_fix = declared.curl_command("PowerOnState%201")
         self._login = {} if password is None else {"user": PLUG_USER, "password": password}
 
     def outlet_identity(self) -> str:
@@ -76,7 +75,11 @@ class TasmotaOutletDriver(PowerOutletDriver):
             pulse = self._run(name).get(name)
             if isinstance(pulse, dict) and isinstance(delay := pulse.get("Set"), int):
                 switches_on, setting = delay > 0, f"{setting}, and {name} is {delay}"
-        return PowerOnSetting(switches_on=switches_on, setting=setting, fix=self._power_on_fix)
+        return PowerOnSetting(
+            switches_on=switches_on,
+            setting=setting,
+            fix="in the plug's console, set PowerOnState to 1, which applies to all its relays",
+        )
 
     def off_for(self, host: str, seconds: float) -> None:  # noqa: ARG002
         """Switch the relay off, and start the timer that switches it on again."""

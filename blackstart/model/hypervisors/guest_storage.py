@@ -7,6 +7,7 @@ from typing import Literal
 
 from blackstart.model.hypervisors.guest_volumes import GuestVolume
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig, ProxmoxStorageState
+from blackstart.model.repairs.proxmox import set_storage_option
 
 FULL = 0.99
 """The usage from which a thin-provisioned image cannot grow, so its guest stops at a write."""
@@ -102,15 +103,12 @@ def storage_problem_fix(problem: str, storage: str | None, node: str) -> str:
     """Return the fix for a ``StorageProblem``, as a command where there is one."""
     if not isinstance(problem, StorageProblem):
         problem = StorageProblem.of("inactive", problem)
-    allowed = ",".join(problem.allowed)
+    name = str(storage)
     return {
-        "disabled": f"pvesm set {storage} --disable 0",
-        "other-nodes": f"pvesm set {storage} --nodes {allowed},{node}",
-        "content": f"pvesm set {storage} --content {allowed},{problem.content}",
-        "missing": (
-            f"add the storage again (pvesm add TYPE {storage} ...), or point the guest's entry at "
-            "another storage"
-        ),
+        "disabled": set_storage_option(name, "disable", "0"),
+        "other-nodes": set_storage_option(name, "nodes", *problem.allowed, node),
+        "content": set_storage_option(name, "content", *problem.allowed, problem.content),
+        "missing": f"add the storage {storage} again, or point the guest at another storage",
         "full": f"free up space on {storage}; to see its largest volumes: pvesm list {storage}",
         "inactive": (
             f"on {node}, run pvesm status, then mount or import the device behind {storage}"

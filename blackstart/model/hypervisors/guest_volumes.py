@@ -59,6 +59,11 @@ class GuestVolume(Record):
         """Whether the guest only reads the volume."""
         return self.cdrom or self.content in _FILE_KINDS
 
+    @property
+    def is_cloud_init(self) -> bool:
+        """Whether the volume is a cloud-init drive, which Proxmox VE deletes when it is ejected."""
+        return _CLOUD_INIT.search(self.volid) is not None
+
     def is_made_by_start(self, vmid: int) -> bool:
         """Return whether this is the cloud-init drive, which each start recreates."""
         return f"vm-{vmid}-cloudinit" in self.volid

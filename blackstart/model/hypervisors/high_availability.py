@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Literal
 
+from blackstart.model.repairs.proxmox import migrate_ha_guest
+from blackstart.model.results.fixes import chain
 from blackstart.model.snapshots.precondition_facts import (
     MOVES_NO_GUEST,
     HaManagedGuest,
@@ -46,11 +48,11 @@ def guests_failing_over(
 def replica_failover_harm_and_fix(targets: Mapping[str, str]) -> tuple[str, str]:
     """Return the harm of a failover and how to avoid it, given each guest's replication target."""
     names = ", ".join(targets)
-    commands = "; ".join(f"ha-manager migrate {sid} {node}" for sid, node in targets.items())
+    migrations = chain(*(migrate_ha_guest(sid, node) for sid, node in targets.items()))
     return (
         f"high availability would start {names} from a replica on another node, and all writes "
         "since the last sync would be lost",
-        f"migrate first: {commands}",
+        migrations.as_advice("migrate first"),
     )
 
 

@@ -111,7 +111,7 @@ def _build_incus_tool(kind: Kind) -> GuestCliTool:
         console=_IncusCommandTemplate("incus console {id}"),
         setting=(INCUS_AUTOSTART_KEY, "false", "true"),
         agent="on Incus, incus-agent instead",
-        make_persistent="make it persistent (incus config set NAME --property ephemeral=false)",
+        make_persistent="make it persistent (set its property `ephemeral` to false)",
     )
 
 
@@ -160,7 +160,7 @@ echo "$instances" | while IFS=, read -r name state project; do
 done""",
     asked="incus list",
     list_all="incus list --all-projects",
-    elsewhere="another host or pool (incus move)",
+    elsewhere="another host or pool",
     # Other keys may hold secrets: cloud-init.*, environment.*, user.*, raw.*. An Incus that is
     # merely installed must not add its errors to those of another hypervisor's guest.
     configuration=rf"""    if [ "$found" = no ] && command -v incus >/dev/null && config=$(

@@ -108,7 +108,7 @@ def _build_virsh_tool(
         ),
         setting=("autostart", "off", "on"),
         agent=agent,
-        make_persistent="define it (virsh dumpxml, virsh define)",
+        make_persistent="define it from its current XML",
         waking=(
             ("paused", f"{virsh} resume {{id}}"),
             ("pmsuspended", f"{virsh} dompmwakeup {{id}}"),
@@ -147,7 +147,7 @@ for uuid in $domains; do
 done""",
         asked="virsh list",
         list_all="virsh list --all",
-        elsewhere="another host (virsh migrate), another disk (virsh edit)",
+        elsewhere="another host, another disk",
         configuration=f"""\
     for file in /etc/libvirt/{connection.driver}/*.xml; do
         grep -qsF -e "<name>$vmid</name>" -e "<uuid>$vmid</uuid>" "$file" || continue

@@ -83,8 +83,7 @@ machines=$(qm list) && containers=$(pct list) || exit 1
 done""",
     asked="qm list, pct list",
     list_all="qm list; pct list",
-    elsewhere="another node (qm migrate, pct migrate), another storage (qm disk move, pct "
-    "move-volume)",
+    elsewhere="another node, another storage",
     # Every node of a cluster has the configuration files of all guests (pmxcfs(8)).
     configuration=f"""\
     for file in {_NODES}/*/qemu-server/"$vmid".conf {_NODES}/*/lxc/"$vmid".conf; do

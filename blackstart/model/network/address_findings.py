@@ -294,10 +294,7 @@ def _describe_reservation_steps(book: IpAddressTable, row: GuestAddressRow) -> s
             if cell.agrees is False and cell.binding is AddressAssignmentMode.RESERVED_IP:
                 steps.append(f"delete the reserved IP {', '.join(cell.says)} of this MAC")
         elif cell.agrees is None:
-            steps.append(
-                "release the reservation that has no MAC "
-                f"(maas ADMIN ipaddresses release ip={row.declared} force=true)"
-            )
+            steps.append(f"release the reservation of {row.declared} that has no MAC")
         else:
             steps.append(f"have MAAS release the {cell.note} if nothing there uses the address")
     return ", then ".join([*steps, f"reserve {row.declared} for {row.mac} in MAAS"])

@@ -7,16 +7,12 @@ from shlex import quote
 
 from blackstart.model.hypervisors.incus_guests import INCUS_AUTOSTART_KEY, instance_cli_arguments
 from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.repairs.proxmox import clear_ha_error
 from blackstart.model.results.fixes import Fix, FixEffect
 
 START_GUEST = FixKind("start-guest", Proof.EXEMPT, FixEffect.TEMPORARY)
 UNLOCK_GUEST = FixKind("unlock-guest", Proof.EXEMPT)
 SET_GUEST_OPTION = FixKind("set-guest-option", Proof.EXEMPT)
-CLEAR_HA_ERROR = FixKind(
-    "clear-ha-error",
-    Proof.VENDOR_SOURCE,
-    source="proxmox/pve-ha-manager: src/PVE/API2/HA/Resources.pm",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,11 +21,13 @@ class GuestCommands:
 
     Attributes:
         manager: ``proxmox``, ``libvirt`` or ``incus``.
+        virsh: The virsh command for libvirt, if not that of the system connection.
     """
 
     manager: str
     guest_id: int | str
     is_vm: bool = True
+    virsh: str = ""
 
     def command(self, verb: str, *arguments: str) -> str:
         """Return a call of the manager's tool, such as ``qm config 100``. Nothing is quoted."""
@@ -39,7 +37,7 @@ class GuestCommands:
         elif self.manager == "incus":
             tool, target = "incus", instance_cli_arguments(self.guest_id)
         else:
-            tool = f"virsh -c {'qemu' if self.is_vm else 'lxc'}:///system"
+            tool = self.virsh or f"virsh -c {'qemu' if self.is_vm else 'lxc'}:///system"
         return " ".join([tool, verb, target, *arguments])
 
     def start(self, status: str = "stopped") -> Fix:
@@ -68,6 +66,16 @@ class GuestCommands:
             return SET_GUEST_OPTION.fix(self.command("config set", quote(f"{key}={value}")))
         return SET_GUEST_OPTION.fix(self.command("set", f"--{key}", quote(value)))
 
+    def unset_option(self, key: str) -> Fix:
+        """Return the fix that resets an option. For a drive, this could delete its volume."""
+        if self.manager == "incus":
+            return SET_GUEST_OPTION.fix(self.command("config unset", quote(key)))
+        return SET_GUEST_OPTION.fix(self.command("set", "--delete", quote(key)))
+
+    def make_persistent(self) -> Fix:
+        """Return the fix that keeps Incus from deleting an ephemeral instance when it stops."""
+        return SET_GUEST_OPTION.fix(self.command("config set", "--property", "ephemeral=false"))
+
     def unlock(self) -> Fix:
         """Return the fix that removes a lock of Proxmox VE. The caller must say when it is safe."""
         return UNLOCK_GUEST.fix(self.command("unlock"))
@@ -75,17 +83,3 @@ class GuestCommands:
     def clear_ha_error(self) -> Fix:
         """Return the fix that makes the HA manager start a guest on which it has given up."""
         return clear_ha_error(f"{'vm' if self.is_vm else 'ct'}:{self.guest_id}")
-
-
-def clear_ha_error(sid: str) -> Fix:
-    """Return the fix that starts a guest whose HA state is ``error``.
-
-    Only ``disabled`` is accepted in that state, and the manager needs a round of 10 s to leave it.
-    That request would shut down a guest that has recovered, so the state is checked first.
-    """
-    return CLEAR_HA_ERROR.fix(
-        f"ha-manager status | grep {quote(f'{sid} .*, error)')}",
-        f"ha-manager set {quote(sid)} --state disabled",
-        "sleep 30",
-        f"ha-manager set {quote(sid)} --state started",
-    )

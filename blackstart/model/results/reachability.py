@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import StrEnum
 
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.verdict import Verdict, worst
-from blackstart.model.values.observed import Record
 
 
 class ConnectivityState(StrEnum):
@@ -22,7 +22,7 @@ class ConnectivityState(StrEnum):
     CLOSED = "closed"
 
 
-class ConnectivityResult(Record):
+class ConnectivityResult(RecordWithFix):
     """The result of contacting one host or API; ``fix`` is a command or an instruction."""
 
     thing: str

@@ -13,6 +13,7 @@ from fnmatch import fnmatchcase
 from pydantic import Field, TypeAdapter
 
 from blackstart.model.faults.service_target import service_key
+from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.values.observed import Record
 
 _DOCKER_UNITS = frozenset({"docker.service", "snap.docker.dockerd.service"})
@@ -28,7 +29,7 @@ class ClusterMemberHealth(StrEnum):
     UNHEALTHY = "unhealthy"
 
 
-class ClusterMember(Record):
+class ClusterMember(RecordWithFix):
     """One member of a cluster, as one machine sees it or as all of them do.
 
     A machine that is cut off from its cluster reports only itself as unhealthy, and its peers as
@@ -155,7 +156,7 @@ class FailoverResource(Record):
     has_remote_holder: bool = False
 
 
-class ClusterDefect(Record):
+class ClusterDefect(RecordWithFix):
     """Damage that is not the health of one member, such as a link that is down.
 
     Attributes:

@@ -13,6 +13,7 @@ from pathlib import PurePath
 
 from pydantic import Field
 
+from blackstart.model.repairs.proxmox import clear_ha_error
 from blackstart.model.snapshots.facts import Observed, Record
 from blackstart.model.values.ip_addresses import Ip
 
@@ -98,13 +99,8 @@ class HaManagedGuest(Record):
 
 
 def restart_after_ha_error_command(sid: str) -> str:
-    """Return the commands that start a guest whose HA state is ``error``.
-
-    Only ``disabled`` is accepted in that state, and the manager needs a round of 10 s to leave it.
-    """
-    return (
-        f"ha-manager set {sid} --state disabled && sleep 30 && ha-manager set {sid} --state started"
-    )
+    """Return the commands that start a guest whose HA state is ``error``."""
+    return clear_ha_error(sid)
 
 
 MOVES_NO_GUEST = ("conditional", "freeze", "failover")

@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
+from blackstart.model.results.fixes import Fix
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterMember,
@@ -77,6 +78,8 @@ def join_names(names: Iterable[str]) -> str:
 
 def label_fix_with_machine(machine: str, fix: str) -> str:
     """Return a fix together with the machine on which to apply it."""
+    if isinstance(fix, Fix):
+        return fix.on(machine)
     return f"on {machine}: {fix}" if machine and fix else fix
 
 

@@ -25,6 +25,7 @@ from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS
 from blackstart.model.network.address_map import guest_nics
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.model.results.cause import FindingRootCause
+from blackstart.model.results.fixes import join_fixes, with_shell_comment
 from blackstart.model.site.census import (
     ActiveUndeclaredGuest,
     UndeclaredHostWorkloads,
@@ -179,7 +180,9 @@ def _with_proxmox_guests(
         problem = (
             f"the API token has no access to {', '.join(cluster.hidden)}, so guests may be missing"
         )
-        fix = f"{'; '.join(cluster.hidden.values())}; or remove `proxmox:` to use pvesh over ssh"
+        fix = with_shell_comment(
+            join_fixes(cluster.hidden.values()), "or remove `proxmox:` to use pvesh over ssh"
+        )
         hosts = _with_gap(
             hosts, members, FindingRootCause("guests hidden from the token", problem, fix)
         )

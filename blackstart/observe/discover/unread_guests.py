@@ -14,6 +14,7 @@ from blackstart.model.hypervisors.guest_address import (
 )
 from blackstart.model.hypervisors.guest_tools import HYPERVISORS
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
+from blackstart.model.results.fixes import Fix, labelled
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts, ssh_hypervisors
 from blackstart.observe.discover.naming import one_line
 
@@ -58,7 +59,7 @@ def render_unread_comments(
     """Yield the comments that mark the inventory's list of guests as incomplete."""
     for item in find_unread_guests(hosts, cluster):
         yield f"# decide: guests may be missing below; {item.problem}"
-        yield f"#   fix: {item.remedy}"
+        yield f"#   {labelled(item.remedy)}"
 
 
 def _unread_over_ssh(host: DiscoveredHost) -> Iterator[GuestDiscoveryWarning]:
@@ -106,5 +107,5 @@ def _unread_guest(guest: str, host: str, error: str, command: str) -> GuestDisco
 
 
 def _run_and_retry(command: str, host: str) -> str:
-    step = command if "`" in command else f"run `{command}`"
+    step = f"run `{command}`" if Fix.parse(command).is_pasteable else command
     return f"on {host}, {step}; then run discover again"

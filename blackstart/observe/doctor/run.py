@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import shlex
 import socket
 import struct
 from collections.abc import Iterator, Mapping
@@ -27,9 +26,9 @@ from blackstart.drivers.sudo import RootAccessMode
 from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory, SshAccess
-from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
 from blackstart.observe.collect.login import inspect_login
 from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
@@ -120,7 +119,7 @@ def check_name_server(contacts: EndpointDrivers, server: str) -> tuple[Connectiv
 def report_missing_icmp(inventory: Inventory) -> tuple[ConnectivityResult, ...]:
     """Say what it means for drills that this user may not send ICMP."""
     problem, group = "this user may not send ICMP", os.getgid()
-    fix = f"sudo sysctl -w net.ipv4.ping_group_range='{group} {group}'"
+    fix = f"include group {group} in the kernel parameter net.ipv4.ping_group_range"
     if hosts := [it for it in inventory.nodes if not can_probe_over_ssh(inventory, it)]:
         return (misconfigured_result("icmp", f"{problem}, so drills cannot probe {hosts[0]}", fix),)
     return (reachable_result("icmp", f"{problem}, so drills probe over ssh; to allow it: {fix}"),)
@@ -161,7 +160,9 @@ def check_dhcp_interface(
         )
     if not found[name]:
         return (
-            misconfigured_result(thing, f"this machine's {name} is down", f"ip link set {name} up"),
+            misconfigured_result(
+                thing, f"this machine's {name} is down", f"connect {name}, and bring it up"
+            ),
         )
     try:
         DhcpSocketAddresses(name).open().close()
@@ -202,14 +203,14 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
     try:
         login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:
-        fix = _key_install_command(contacts.inventory, host, access)
+        fix = _key_install_advice(host, access)
         return (
             result_for_error(thing, error, f"{fix}{_suggest_no_login(contacts.inventory, host)}"),
         )
     except DriverError as error:
         return (
             result_for_error(
-                thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("  # or, ")
+                thing, error, _suggest_no_login(contacts.inventory, host).removeprefix("; or, ")
             ),
         )
     privilege = contacts.privilege(host) if contacts.privilege else RootAccessMode.NONE
@@ -219,7 +220,7 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         problem = f"{access.user} may not read the kernel's journal"
-        fix = f"usermod -aG systemd-journal {shlex.quote(access.user)}  # on {host}"
+        fix = f"on {host}, add {access.user} to the group systemd-journal"
         if privilege is RootAccessMode.NEEDS_PASSWORD:
             problem, fix = f"sudo needs a password for {access.user}", SET_PASSWORD
         return (misconfigured_result(thing, problem, fix),)
@@ -249,7 +250,7 @@ def _check_hypervisor(
         greeting = driver.check_connection(contacts.runner, contacts.inventory, host)
     except Rejected as error:
         fix = driver.fix_for(str(error), user)
-        yield misconfigured_result(thing, str(error), f"{fix}  # on {host}")
+        yield misconfigured_result(thing, str(error), Fix.parse(fix).on(host))
     except DriverError as error:
         yield result_for_error(thing, error)
     else:
@@ -257,35 +258,27 @@ def _check_hypervisor(
 
 
 def _suggest_no_login(inventory: Inventory, host: str) -> str:
-    """Return a shell comment that suggests ``ssh: none`` for a NAS, or an empty string."""
+    """Return a clause that suggests ``ssh: none`` for a NAS, or an empty string."""
     node = inventory.nodes.get(host)
     is_nas = node is not None and node.role == "nas"
-    return f"  # or, {ssh_none_hint(host)}" if is_nas else ""
+    return f"; or, {ssh_none_hint(host)}" if is_nas else ""
 
 
-def _key_install_command(inventory: Inventory, host: str, access: SshAccess) -> str:
-    """Return the command that installs the key, for a user who can already log in."""
-    address = (inventory.nodes.get(host) or inventory.guests[host]).address
+def _key_install_advice(host: str, access: SshAccess) -> str:
+    """Say which public key the host lacks, and where it belongs."""
     scheme, _, path = (access.key or "").partition(":")
-    key = ["-i", path] if scheme == "file" else []
-    if access.jump:
-        return ssh_command(access, str(address), "ssh-copy-id").replace(" -J ", " -o ProxyJump=", 1)
-    port = ["-p", str(access.port)] if access.port != SshAccess().port else []
-    return shlex.join(["ssh-copy-id", *key, *port, f"{access.user}@{address}"])
+    key = f"the public key of {path}" if scheme == "file" else "your public key"
+    return f"add {key} to ~{access.user}/.ssh/authorized_keys on {host}"
 
 
 # --- The APIs of MAAS and k3s: they must respond, and grant the permissions that checks need.
 
 ADMINISTRATOR = (
-    "maas createadmin --username blackstart --email blackstart@example.net && "
-    "maas apikey --username blackstart  # run on MAAS, and store the key for `key:`"
+    "create an administrator in MAAS, and store its API key for `key:` (docs/how-to/maas.md)"
 )
 NODE_READER = (
-    "kubectl -n kube-system create serviceaccount blackstart && "
-    "kubectl create clusterrole blackstart --verb=list --resource=nodes && "
-    "kubectl create clusterrolebinding blackstart --clusterrole=blackstart "
-    "--serviceaccount=kube-system:blackstart && "
-    "kubectl -n kube-system create token blackstart --duration=2160h  # store it for `token:`"
+    "create a service account that may list nodes, and store its token for `token:` "
+    "(docs/how-to/k3s.md)"
 )
 _AUTH_STATUSES = (" 401 ", " 403 ")
 

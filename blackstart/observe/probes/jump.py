@@ -70,7 +70,9 @@ def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) 
     command = f"ping -n -q -c 1 -W {math.ceil(timeout_s)} {address}"
     result = runner.run(node, command, timeout_s=timeout_s + LOGIN_S)
     if result.exit_code == _NOT_FOUND:
-        raise ProbeBroken(f"{node} needs ping to probe its guests: apt install iputils-ping")
+        raise ProbeBroken(
+            f"{node} needs ping to probe its guests, but the package iputils-ping is missing"
+        )
     return ProbeResult(result.ok, "" if result.ok else f"no reply to a ping from {node}")
 
 

@@ -5,7 +5,6 @@ Each change is tested against the forecast. Only a few paths are examined, so th
 
 from __future__ import annotations
 
-import shlex
 from collections import ChainMap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -15,8 +14,9 @@ from statistics import median
 from typing import cast
 
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.hypervisors.incus_guests import DELAY, PRIORITY, instance_cli_arguments
+from blackstart.model.hypervisors.incus_guests import DELAY, PRIORITY
 from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
+from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.site.inventory import Guest, Node
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.forecast.drill_times import reached_shutdown_timeout
@@ -389,20 +389,14 @@ class _SpeedupAdvisor:
     def _settings_command(
         self, guest: str, before: Mapping[str, str], after: Mapping[str, str]
     ) -> str:
-        own = guest_id_and_tool(self._inventory, guest)
+        target = guest_id_and_tool(self._inventory, guest)
         if self._is_incus(guest):
-            key = next(
-                (it for it in (PRIORITY, DELAY) if before.get(it) != after.get(it)), PRIORITY
-            )
-            if key not in after:
-                return f"incus config unset {instance_cli_arguments(own.id)} {key}"
-            return (
-                f"incus config set {instance_cli_arguments(own.id)} "
-                f"{shlex.quote(f'{key}={after[key]}')}"
-            )
-        if "startup" not in after:
-            return f"{own.tool.name} set {own.id} --delete startup"
-        return f"{own.tool.name} set {own.id} --startup {shlex.quote(after['startup'])}"
+            commands = GuestCommands("incus", target.id)
+            key = PRIORITY if before.get(DELAY) == after.get(DELAY) else DELAY
+        else:
+            commands = GuestCommands("proxmox", target.id, target.tool.name == "qm")
+            key = "startup"
+        return commands.set_option(key, after[key]) if key in after else commands.unset_option(key)
 
     def _settings_change(
         self,
@@ -483,21 +477,13 @@ class _SpeedupAdvisor:
         if not self._are_servers_on_subnet(mounts, str(address)):
             return None
         idle_s = min(waits[-1][1], median(it[1] for it in waits if it))
-        folder = shlex.quote(f"/etc/systemd/system/{unit}.d")
-        lines = (
-            "[Service]",
-            "ExecStart=",
-            "ExecStart=-/usr/bin/timeout 120 /bin/sh -c "
-            f'"until ip -o address show up to {address} | grep -q .; do sleep 1; done"',
-        )
         return _CandidateSpeedup(
             kind="slow-unit",
             host=node,
             text=f"make {unit} on {node} wait only for {address}; the unit now delays the guests "
             f"by {format_duration_compact(idle_s)}",
-            command=f"mkdir -p {folder} && printf '%s\\n' {shlex.join(lines)} "
-            f"> {folder}/own-address.conf && systemctl daemon-reload",
-            undo=f"rm {folder}/own-address.conf && systemctl daemon-reload",
+            command="",
+            undo="",
             caution=f"keep the wait if a service on {node} needs another interface when it starts",
             saved_s=dict.fromkeys((f"boot/{node}", *(it.id for it in mounts)), idle_s - NETWORK_S),
         )

@@ -335,7 +335,8 @@ class SpeedupSuggestion(Record):
 
     Run ``command`` as root on ``host`` to apply it, and ``undo`` to revert it. ``helps`` and
     ``delays`` have the seconds that each subject gains or loses. ``caution`` is a condition that
-    the user must check, because the boot graph cannot.
+    the user must check, because the boot graph cannot. Both commands are empty if the user must
+    make the change by hand.
     """
 
     kind: ProposalKind

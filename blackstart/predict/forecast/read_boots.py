@@ -6,7 +6,6 @@ Only times, unit names and message ids leave a host; message texts never do.
 from __future__ import annotations
 
 import re
-import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -138,8 +137,8 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
     if (error := answers["boots"].error) is not None:
         if NO_RIGHT in error or "insufficient permissions" in error:
             access = inventory.ssh_of(host)
-            user = shlex.quote(access.user if access else "USER")
-            error += f"; as root on {host}, run `usermod -aG systemd-journal {user}`"
+            user = access.user if access else "the login user"
+            error += f"; on {host}, add {user} to the group systemd-journal"
         return unknown_fact(_journal_source(host), error)
     names = {
         str(guest_id_and_tool(inventory, name).id): name

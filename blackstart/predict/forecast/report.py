@@ -186,13 +186,14 @@ def _proposal_lines(item: SpeedupSuggestion, *, undo: bool) -> Iterator[Line]:
         "shorter",
         f"{item.subject} would be back {format_duration(item.gain_s)} sooner: {item.text}",
     )
-    yield "", f"  on {item.host}: {item.command}"
+    if item.command:
+        yield "", f"  on {item.host}: {item.command}"
     if item.delays:
         later = (f"{name} by {format_duration(by_s)}" for name, by_s in item.delays.items())
         yield "", f"  this change delays {', '.join(later)}"
     if item.caution:
         yield "", f"  caution: {item.caution}"
-    if undo:
+    if undo and item.undo:
         yield "", f"  undo: {item.undo}"
 
 

@@ -63,7 +63,7 @@ class BootDependencyCycle(Record):
             fix = f"in {where}, replace the name {name} with its IP address"
             return fix + (", and add nofail" if waited else "")
         if not self.deadlock:
-            return "start the required guest earlier: qm set VMID --startup order=N"
+            return "start the required guest earlier, by changing its start order"
         if waited and _part_kind(waited[0].before) == BootGraphPartKind.MOUNT:
             return "add nofail to that mount, or mount it from a server outside this cycle"
         return "make one of these parts depend on something outside the cycle"

@@ -265,7 +265,7 @@ class _PowerFixAdvisor:
 
     def clear_forced_shutdown(self) -> Iterator[_PowerFixStep]:
         if self.ups.forced:
-            text = f"on {self.ups.host} run systemctl restart nut-server nut-monitor"
+            text = f"on {self.ups.host} restart nut-server and nut-monitor"
             yield _make_step(text, "supply", self.supply, "forced", False)
 
     def fix_ups_server(self) -> Iterator[_PowerFixStep]:
@@ -423,8 +423,8 @@ def _poweroff_wait_instructions(
     if apcupsd := [name for name in monitors if name not in nut]:
         yield (
             f"on {join_with_and(apcupsd)} add an executable script to /lib/systemd/system-shutdown "
-            f"that runs: test -f /etc/apcupsd/powerfail && sleep {seconds:.0f} && systemctl "
-            "reboot --force --force"
+            f"that, if /etc/apcupsd/powerfail exists, sleeps for {seconds:.0f} seconds and then "
+            "reboots with systemctl's option --force given twice"
         )
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
+from blackstart.model.results.fixes import label_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.predict.power import report as text
@@ -86,7 +87,7 @@ def _add_section(body: Element, saved: SavedPowerForecast) -> None:
             fixes.setdefault(remedy.fix, remedy.why or problem.text)
     for fix, why in fixes.items():
         line = SubElement(body, "p", style="overflow-wrap: anywhere")
-        SubElement(line, "b").text = "Fix:"
+        SubElement(line, "b").text = f"{label_of(fix).capitalize()}:"
         line[0].tail = f" {fix}"
         SubElement(line, "span", {"class": "faint"}).text = f" ({why.removesuffix('.')})"
     numbers = SubElement(body, "details")

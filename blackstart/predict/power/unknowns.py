@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from blackstart.model.results.cause import FindingRootCause
+from blackstart.model.results.fixes import append_fix
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.rules import (
@@ -147,7 +148,7 @@ class PowerSimulationInput(NamedTuple):
     def explain_why_unknown(self) -> str:
         """Explain why the input is unknown and how to supply it, or give its shared cause."""
         if self.because is not None:
-            return "; fix: ".join(filter(None, (self.because.problem, self.because.fix)))
+            return append_fix(self.because.problem, self.because.fix)
         owner = self.of.replace("ups/", "UPS ", 1)
         unknown = f"the {self.kind.what} of {owner} is not known"
         section = "power.supplies" if self.of.startswith("ups/") else "nodes"

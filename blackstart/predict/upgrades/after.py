@@ -51,7 +51,7 @@ def compare_states(run: UpgradeVerifyRun, hosts: Mapping[str, HostUpgradeFacts])
         try:
             kept = load_state(file)
         except UnusableFile as error:
-            _report_missing_state(run, host, str(error), f"{run.rm_command(file)}, then ")
+            _report_missing_state(run, host, str(error), f"delete {file}, then ")
             continue
         if kept is None:
             _report_missing_state(
@@ -145,7 +145,7 @@ def _rollback_options_after(
     run: UpgradeVerifyRun, host: str, reading: HostUpgradeFacts, changes: HostStateChanges
 ) -> list[str]:
     kernels = changes.kernel[:1] if changes.kernel else ()
-    ways = [run.describe_rollback(host, kernel_rollback(reading, it)) for it in kernels]
+    ways = [kernel_rollback(reading, release).text for release in kernels]
     root = reading.root.value
     if root is not None and root.snapshot:
         ways.append(f"restore the newest snapshot of the root file system, {root.snapshot}")

@@ -93,7 +93,7 @@ def _save_host_state(run: UpgradeVerifyRun, host: str, state: HostState) -> str:
             old = PreUpgradeState(taken_at=run.now, state=state)
             save_state(file, old)
     except UnusableFile as error:
-        run.add_finding(KEPT, host, Verdict.FAIL, problem=str(error), fix=run.rm_command(file))
+        run.add_finding(KEPT, host, Verdict.FAIL, problem=str(error), fix=f"delete {file}")
         return f"state not saved: {error}"
     except OSError as error:
         problem = f"{file}: {error.strerror}"
@@ -128,7 +128,7 @@ def _why_keep_old_state(
         return ""
     return (
         f"the state saved on {format_time(old.taken_at)} is kept, because {why}; "
-        f"to discard it: {run.rm_command(file)}"
+        f"to discard it, delete {file}"
     )
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -206,7 +205,7 @@ def _parse_downloads(
             files[match[2]] = (match[1], int(match[3]), (match[4] or "").lower())
     for file, (uri, size, digest) in sorted(files.items()):
         name, version, architecture = map(unquote, file.rpartition(".")[0].split("_"))
-        hold = f"or run `apt-mark hold {shlex.quote(name)}` on {sources.guest}"
+        hold = f"or hold the package {name} on {sources.guest}"
         urls = sources.download_urls(uri)
         if not urls:
             raise Unproven(

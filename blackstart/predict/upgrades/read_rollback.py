@@ -54,15 +54,7 @@ def _parse_root_volume(answer: ScriptSectionOutput) -> RootVolume:
     rows = _tagged_rows(answer)
     last = dict(rows)
     kind, _, source = last["root"].partition(" ")
-    boot_kind, _, boot_source = last["boot"].partition(" ")
-    root = RootVolume(
-        kind=kind,
-        volume=source,
-        snapshot=last.get("snapshot", ""),
-        snapper="tool" in last,
-        plain_boot=boot_kind not in ("zfs", "btrfs")
-        and not boot_source.startswith(("/dev/mapper/", "/dev/md")),
-    )
+    root = RootVolume(kind=kind, volume=source, snapshot=last.get("snapshot", ""))
     volumes = [tag.split("|") for tag, _ in rows if "|" in tag]
     for path, group, name, pool, _, free in volumes:
         if path == source:

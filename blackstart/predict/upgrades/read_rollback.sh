@@ -2,7 +2,7 @@
 
 #: menu
 # Only the id of each entry leaves the host: a kernel command line may contain a password.
-for tool in proxmox-boot-tool grub-reboot grub2-reboot bootctl apt-get dnf yum; do
+for tool in proxmox-boot-tool apt-get dnf yum; do
     ! command -v $tool >/dev/null || echo "tool $tool"
 done
 [ ! -s /etc/kernel/proxmox-boot-uuids ] || echo 'synced yes'
@@ -41,20 +41,16 @@ done
 :
 
 #: root
-source='' kind='' boot=''
+source='' kind=''
 while read -r device target type _; do
-    case $target in
-    /) source=$device kind=$type ;;
-    /boot) boot="$type $device" ;;
-    esac
+    [ "$target" != / ] || source=$device kind=$type
 done </proc/self/mounts
-printf 'root %s %s\nboot %s\n' "$kind" "$source" "${boot:-$kind $source}"
+printf 'root %s %s\n' "$kind" "$source"
 case $kind:$source in
 zfs:*)
     found=$(zfs list -H -t snapshot -o name -s creation -d 1 "$source") || exit
     [ -z "$found" ] || printf 'snapshot %s\n' "${found##*[[:space:]]}" ;;
 btrfs:*)
-    [ ! -e /etc/snapper/configs/root ] || echo 'tool snapper'
     found=$(btrfs subvolume show /) || exit
     case $found in *'Snapshot(s):'*)
         found=${found#*'Snapshot(s):'}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass
 
 from pydantic import TypeAdapter
@@ -11,8 +10,8 @@ from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.model import HostState
 
-SNAPSHOT_MIB = range(1024, 8192 + 1)
-"""The size range of a thick LVM snapshot: the minimum for an upgrade, and the most to suggest."""
+MIN_SNAPSHOT_MIB = 1024
+"""The space that a thick LVM snapshot needs for an upgrade."""
 
 
 class BootMenu(Record):
@@ -34,16 +33,13 @@ class BootMenu(Record):
 class RootVolume(Record):
     """A host's root volume: its file system or volume type, and its newest ``snapshot``.
 
-    ``free_mib`` is the free space in its volume group. ``plain_boot`` means that GRUB can write to
-    /boot.
+    ``free_mib`` is the free space in its volume group.
     """
 
     kind: str
     volume: str
     snapshot: str = ""
-    snapper: bool = False
     free_mib: int = 0
-    plain_boot: bool = True
 
 
 class HostUpgradeFacts(Record):
@@ -62,19 +58,16 @@ READINGS: TypeAdapter[dict[str, HostUpgradeFacts]] = TypeAdapter(dict[str, HostU
 
 @dataclass(frozen=True, slots=True)
 class RollbackOption:
-    """One rollback option: a description and its command.
+    """The description of one rollback option.
 
     ``repair`` is the fix if the option should exist but does not. ``known`` is false if it could
     not be read.
     """
 
     text: str
-    command: str = ""
+    is_available: bool = False
     repair: str = ""
     known: bool = True
-
-    def __str__(self) -> str:
-        return f"{self.text}: {self.command}" if self.command else self.text
 
 
 def kernel_rollback(host: HostUpgradeFacts, release: str) -> RollbackOption:
@@ -96,31 +89,24 @@ def kernel_rollback(host: HostUpgradeFacts, release: str) -> RollbackOption:
             text, repair=f"reinstall that kernel, or reboot first to test {system.kernels[-1]}"
         )
     if proxmox:
-        pin = f"proxmox-boot-tool kernel pin {shlex.quote(release)} --next-boot"
-        refresh = " && proxmox-boot-tool refresh" if menu.synced else ""
-        return RollbackOption(f"boot kernel {release} once", pin + refresh)
-    plain = host.root.value is None or host.root.value.plain_boot
-    by_grub = "systemd-boot" not in menu.loaders
-    return (
-        _grub_rollback(menu, release, plain=plain)
-        if by_grub
-        else _systemd_boot_rollback(menu, release)
-    )
+        text = f"boot kernel {release} once, from the boot menu or by pinning it for the next boot"
+        return RollbackOption(text, is_available=True)
+    describe = _systemd_boot_rollback if "systemd-boot" in menu.loaders else _grub_rollback
+    return describe(menu, release)
 
 
 def _systemd_boot_rollback(menu: BootMenu, release: str) -> RollbackOption:
     entry = menu.entries.get(release) or next((it for it in menu.unified if release in it), "")
     if entry:
         return RollbackOption(
-            f"boot kernel {release} once", f"bootctl set-oneshot {shlex.quote(entry)}"
+            f"boot kernel {release} once, with systemd-boot's entry {entry}", is_available=True
         )
     return RollbackOption(
-        f"systemd-boot has no entry for kernel {release}; list its entries", "bootctl list"
+        f"systemd-boot has no entry for kernel {release}; list its entries: bootctl list"
     )
 
 
-def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> RollbackOption:
-    grub = "grub2" if "grub2-reboot" in menu.tools else "grub"
+def _grub_rollback(menu: BootMenu, release: str) -> RollbackOption:
     known = menu.entries if "bls" in menu.loaders else menu.grub
     entry = known.get(release, "").removesuffix(".conf")
     if not known:
@@ -128,37 +114,27 @@ def _grub_rollback(menu: BootMenu, release: str, *, plain: bool) -> RollbackOpti
             "GRUB's menu entries do not name their kernels; choose an entry at the console"
         )
     if not entry:
-        image = shlex.quote(f"/lib/modules/{release}/vmlinuz")
-        repair = f"{grub}-mkconfig -o /boot/{grub}/grub.cfg"
+        repair = "regenerate GRUB's configuration"
         if "bls" in menu.loaders:
-            repair = f"kernel-install add {shlex.quote(release)} {image}"
+            repair = f"reinstall kernel {release}, which adds its entry to /boot/loader/entries"
         return RollbackOption(f"GRUB's menu does not offer kernel {release}", repair=repair)
-    # GRUB cannot write to LVM, RAID, ZFS or btrfs, so there the selection persists.
-    how = "once" if plain else f"until you run `{grub}-editenv - unset next_entry`"
-    return RollbackOption(f"boot kernel {release} {how}", f"{grub}-reboot {shlex.quote(entry)}")
+    return RollbackOption(
+        f"boot kernel {release} once, with GRUB's entry {entry}", is_available=True
+    )
 
 
-def snapshot_rollback(seen: Observed[RootVolume], name: str) -> RollbackOption:
-    """Describe the root's newest snapshot, with the command that creates one called ``name``."""
+def snapshot_rollback(seen: Observed[RootVolume]) -> RollbackOption:
+    """Describe the root's newest snapshot, and whether a new one can be taken."""
     root = seen.value
     if root is None:
         return RollbackOption(f"snapshots could not be read: {seen.error}", known=False)
-    volume = shlex.quote(root.volume)
-    size = min(root.free_mib, SNAPSHOT_MIB[-1])
-    commands = {
-        "zfs": f"zfs snapshot -r {shlex.quote(f'{root.volume}@{name}')}",
-        "btrfs": f"snapper create -d {name}"
-        if root.snapper
-        else f"btrfs subvolume snapshot -r / /.{name}",
-        "thin LVM": f"lvcreate -s -n {name} {volume}",
-        "LVM": f"lvcreate -s -n {name} -L {size}m {volume}" if size in SNAPSHOT_MIB else "",
-    }
-    if root.kind not in commands:
+    if root.kind not in ("zfs", "btrfs", "thin LVM", "LVM"):
         return RollbackOption(
             f"no snapshot: the root file system ({root.kind}) is not on ZFS, btrfs or LVM"
         )
     has = f"its newest snapshot is {root.snapshot}" if root.snapshot else "it has no snapshot"
-    full = "" if commands[root.kind] else ", and its volume group has no space for a new one"
+    has_space = root.kind != "LVM" or root.free_mib >= MIN_SNAPSHOT_MIB
+    full = "" if has_space else ", and its volume group has no space for a new one"
     return RollbackOption(
-        f"the root file system is on {root.kind}; {has}{full}", commands[root.kind]
+        f"the root file system is on {root.kind}; {has}{full}", is_available=has_space
     )

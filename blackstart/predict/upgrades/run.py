@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from typing import Any, Protocol
@@ -15,9 +14,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.upgrades import comparison
-from blackstart.predict.upgrades.rollback import (
-    RollbackOption,
-)
 from blackstart.predict.upgrades.store import (
     state_files,
 )
@@ -81,11 +77,6 @@ class UpgradeVerifyRun:
         """Return where a host's saved state may be, the file to write to first."""
         return state_files(self.inventory, host, self.named.here if self.named else None)
 
-    @staticmethod
-    def rm_command(file: Path) -> str:
-        """Return the command that deletes a file."""
-        return f"rm {shlex.quote(str(file))}"
-
     def add_finding(self, check: str, host: str, verdict: Verdict, **more: Any) -> None:
         """Record a finding, by default as a warning."""
         more = {"severity": Severity.WARNING, "breaks": FindingImpact.VISIBILITY, **more}
@@ -107,10 +98,6 @@ class UpgradeVerifyRun:
         self.add_finding(
             KEPT, host, Verdict.UNPROVEN, problem=problem, because=because, severity=severity
         )
-
-    def describe_rollback(self, host: str, option: RollbackOption) -> str:
-        """Return a rollback option with its command for the host's login."""
-        return str(replace(option, command=self.as_root(host, option.command)))
 
     def as_root(self, host: str, commands: str) -> str:
         """Add sudo to each command of a list, unless the host's login is root."""

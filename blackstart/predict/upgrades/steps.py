@@ -9,7 +9,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.predict.upgrades.order import upgrade_order
 from blackstart.predict.upgrades.rollback import (
     HostUpgradeFacts,
-    RollbackOption,
     kernel_rollback,
     snapshot_rollback,
 )
@@ -58,10 +57,6 @@ def withhold_steps(run: UpgradeVerifyRun, options: Iterable[str]) -> None:
         turn["steps"] = {}
 
 
-def _snapshot_option(run: UpgradeVerifyRun, reading: HostUpgradeFacts) -> RollbackOption:
-    return snapshot_rollback(reading.root, f"before-upgrade-{run.now:%Y%m%d-%H%M}")
-
-
 def _report_rollback_options(
     run: UpgradeVerifyRun, host: str, reading: HostUpgradeFacts
 ) -> list[str]:
@@ -74,9 +69,9 @@ def _report_rollback_options(
     elif not kernel.known:
         run.add_finding(WAY_BACK, host, Verdict.UNPROVEN, problem=kernel.text)
     else:
-        absent = None if kernel.command else kernel.text
+        absent = None if kernel.is_available else kernel.text
         run.add_finding(WAY_BACK, host, Verdict.PASS, not_applicable=absent)
-    return [run.describe_rollback(host, kernel), _snapshot_option(run, reading).text]
+    return [kernel.text, snapshot_rollback(reading.root).text]
 
 
 def _upgrade_steps(
@@ -84,8 +79,8 @@ def _upgrade_steps(
 ) -> Iterator[tuple[str, str]]:
     if not alone:
         yield "before", run.command(f"--before reboot:{node}")
-    if reading is not None and (snapshot := _snapshot_option(run, reading).command):
-        yield "snapshot", run.as_root(node, snapshot)
+    if reading and (root := reading.root.value) and snapshot_rollback(reading.root).is_available:
+        yield "snapshot", f"take a snapshot of the root file system ({root.volume})"
     tools = reading.menu.value.tools if reading and reading.menu.value else ()
     upgrades = {"apt-get": "apt-get dist-upgrade", "dnf": "dnf upgrade", "yum": "yum update"}
     upgrade = next((line for tool, line in upgrades.items() if tool in tools), "")

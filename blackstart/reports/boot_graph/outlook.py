@@ -18,6 +18,7 @@ from blackstart.model.outages.boot_graph import (
     BootGraphPartKind,
     LateDependencyRisk,
 )
+from blackstart.model.results.fixes import append_fix, labelled
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.printable import printable
@@ -76,9 +77,7 @@ def outlook_lines(
     yield from _never_starting_lines(outlook, most)
     for link in outlook.races:
         yield "race", printable(f"{outlook.graph.by_id[link.after].host}: {link.why}"), "bold red"
-    unread = [
-        "; fix: ".join(filter(None, (it.problem, it.fix))) for it in outlook.unreadable_reasons
-    ]
+    unread = [append_fix(cause.problem, cause.fix) for cause in outlook.unreadable_reasons]
     for gap in _limit_lines("unproven", unread, most):
         yield (*gap, "bold yellow")
     for label, text in (
@@ -115,7 +114,7 @@ def _cycle_lines(outlook: ColdStartAnalysis, cycle: BootDependencyCycle) -> Iter
     yield "cycle", f"{first} {describe_cycle_effect(cycle)}: it waits for {chain}", "bold red"
     for line in cycle.evidence:
         yield "", f"  because {line}", ""
-    yield "", f"  fix: {cycle.fix}", ""
+    yield "", f"  {labelled(cycle.fix)}", ""
 
 
 def _never_starting_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[Line]:

@@ -96,7 +96,7 @@ a container's own mount, and its device is there:
 a directory that a container was given is gone:
   check: host_paths_of_the_guest_are_there pihole
   right: fail
-  says: pct set 101 --delete
+  says: remove mp0 from
   nodes/pve2/lxc/101/config: {mp0: "/mnt/pve/nas/media,mp=/media,ro=1"}
 
 a serial port that is a socket, and a drive that is empty:

@@ -186,7 +186,7 @@ RED: list[tuple[str, Given, str]] = [
         site(votes(), facts=counted(2)),
         "if a1 does not come back, .*1 of 2 members left and needs 2",
     ),
-    (QUORUM, site(votes(), facts=UNCOUNTED), "may then reset the other nodes.*pvecm qdevice setup"),
+    (QUORUM, site(votes(), facts=UNCOUNTED), "may then reset the other nodes.*set up a QDevice"),
     (QUORUM, site(votes("Disconnected"), facts=UNCOUNTED), "repair QDevice first"),
     (
         QUORUM,

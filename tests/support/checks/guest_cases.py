@@ -115,7 +115,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "pinned_machine_is_known",
         site(config(machine="pc-q35-4.0")),
-        "box would not start: .*pc-q35-4.0, which QEMU on a1 does not have.*qm set 101 --machine",
+        "box would not start: .*pc-q35-4.0, which QEMU on a1 does not have.*a newer version",
     ),
     (EFI, site(config(efidisk0=None)), "box uses UEFI but has no efidisk0.*qm set 101 --efidisk0"),
     (
@@ -127,7 +127,7 @@ RED: list[tuple[str, Given, str]] = [
         (
             SECURE,
             site(config(efidisk0=f"local:101/vm-101-disk-0.raw,pre-enrolled-keys=1{more}")),
-            f"box has only the Secure Boot certificates of {told},.*qm enroll-efi-keys 101",
+            f"box has only the Secure Boot certificates of {told},.*enroll-efi-keys",
         )
         for more, told in (("", "2011"), (",ms-cert=2023w", "2023w"))
     ),
@@ -141,13 +141,13 @@ RED: list[tuple[str, Given, str]] = [
             ("disk-1", "scsi0", "restore disk scsi0"),
             ("disk-2", "tpmstate0", "restore disk tpmstate0"),
             ("debian.iso", "sata0", "--sata0 none,media=cdrom"),
-            ("user.yaml", "cicustom", "--delete cicustom"),
+            ("user.yaml", "cicustom", "option cicustom"),
         )
     ),
     (
         STORE,
         site(config(scsi0="local-lvm:101/vm-101-disk-1.raw,size=4G")),
-        "storage local-lvm does not exist.*pvesm add",
+        "storage local-lvm does not exist.*add the storage",
     ),
     (STORE, site(stores(local={"disabled": True})), "is disabled.*pvesm set local --disable 0"),
     (STORE, site(config(scsi2="fast:vm-101-disk-3")), "storage fast is restricted to a2"),

@@ -207,7 +207,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         NETWORKS,
         given(needed=(network(autostart=False, active=False),)),
-        "virsh net-autostart lan; virsh net-start lan",
+        "start and autostart the libvirt network lan",
     ),
     (START, given(domain(autostart=False)), "box would stay off.*virsh autostart box"),
     (START, given(domain(autostart=False, running=False)), "box would stay off"),
@@ -216,7 +216,7 @@ RED: list[tuple[str, Given, str]] = [
         given(domain(), domain("pet", OTHER, autostart=False)),
         "^pet would stay off",
     ),
-    (START, given(domain(autostart=False, persistent=False)), "virsh define"),
+    (START, given(domain(autostart=False, persistent=False)), "define the transient domain"),
     (
         IMAGES,
         given(disks=(disk("/mnt/nas/box.qcow2"),)),
@@ -228,11 +228,15 @@ RED: list[tuple[str, Given, str]] = [
     (
         NETWORKS,
         given(needed=(network("my lan", autostart=False),)),
-        "^box would not start: the network my lan has no autostart.*net-autostart 'my lan'",
+        "^box would not start: the network my lan has no autostart.*autostart the libvirt",
     ),
-    (NETWORKS, given(needed=(network(defined=False),)), r"lan is not defined.*net-define"),
-    (NETWORKS, given(needed=(network(active=False),)), "lan is not active.*net-start lan"),
-    (NETWORKS, given(needed=(network(kind="pool", autostart=False),)), "pool-autostart lan"),
+    (NETWORKS, given(needed=(network(defined=False),)), r"lan is not defined.*define the"),
+    (NETWORKS, given(needed=(network(active=False),)), "lan is not active.*start the"),
+    (
+        NETWORKS,
+        given(needed=(network(kind="pool", autostart=False),)),
+        "autostart the libvirt pool lan",
+    ),
     (
         VLANS,
         given(host_boot_facts=boots(100, untagged=100)),
@@ -269,7 +273,7 @@ RED: list[tuple[str, Given, str]] = [
     ),
     (AGAIN, given(OFF, ends=ended("", WENT_DOWN - 9e6)), "was running when its host went down"),
     (AGAIN, given(OFF, ends=ended("crashed", BOOTED + 60)), "has crashed since the boot"),
-    (HOOKS, given(hooks=(hook("skipped"),)), r"hooks/qemu is not executable.*chmod \+x"),
+    (HOOKS, given(hooks=(hook("skipped"),)), r"hooks/qemu is not executable.*chmod a\+x"),
     (HOOKS, given(hooks=(hook("missing"),)), "is a broken link"),
     (
         HOOKS,

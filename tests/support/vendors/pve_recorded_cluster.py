@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.errors import BlackstartError
+from blackstart.model.repairs.proxmox_privileges import assign_role_command
 from tests.support.servers.tls_server import Reply, Server
 from tests.support.vendors.pve_responses import CAPTURES, data, from_log, replay
 
@@ -27,7 +28,7 @@ SEES_ALL = {path: dict.fromkeys(PRIVILEGES.split(","), 1) for path in TOP}
 GRANT = (
     "pveum role add Blackstart 2>/dev/null; "
     f"pveum role modify Blackstart --append 1 --privs {PRIVILEGES} && "
-    "pveum acl modify / --users bob@pve --tokens 'bob@pve!t1' --roles Blackstart"
+    + assign_role_command("/", ["bob@pve", "bob@pve!t1"])
 )
 
 

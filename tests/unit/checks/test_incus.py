@@ -146,7 +146,7 @@ class TestDoctor:
         host = host_with(tmp_path)
         host.program("systemctl", "exit 3")
         host.program("incus", f"touch {tmp_path}/woken")
-        assert self.ask(host).fix == "systemctl start incus.service  # on box1"
+        assert self.ask(host).fix.startswith("on box1: start incus.service")
         IncusDriver().read(host, declared(), NODE)
         IncusGuestDriver(host, declared()).observe()
         with pytest.raises(Rejected, match="is not running"):

@@ -97,7 +97,7 @@ def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
             {"cordoned": True},
             "*agent is cordoned and accepts no pods (api nodes); kubectl uncordon agent*",
         ),
-        ({"ready": False, "why": "no news"}, "*agent is not ready: no news*delete node*"),
+        ({"ready": False, "why": "no news"}, "*agent is not ready: no news*or remove it*"),
     ],
 )
 def test_k3s_check_fails_for_a_cordoned_or_unready_agent_node(

@@ -97,7 +97,7 @@ def test_addresses_command_exits_1_when_a_guest_would_change_its_ip_at_a_dhcpd_r
     assert line(output, "FAIL").endswith("1 problem, 0 unproven")
     assert "same (dynamic)" in line(output, "box")
     assert line(output, "moves: box will change its address when dhcpd next starts")
-    assert line(output, "    fix: ").endswith("configure a static address in the guest")
+    assert line(output, "            inspect: ").endswith("configure a static address in the guest")
 
 
 def test_addresses_command_marks_an_ip_that_differs_from_the_inventory_and_exits_1(

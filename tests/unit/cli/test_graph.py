@@ -143,7 +143,7 @@ def test_boot_dependency_graph_exits_1_for_a_cycle_and_cites_the_fstab_line_caus
         "because inventory: dns.servers.maas.guest maas; "
         "api GET cluster/resources: maas is on pve1",
     ]
-    assert "fix: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
+    assert "inspect: in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP" in output
 
 
 def test_boot_dependency_graph_reports_a_guest_without_onboot_and_its_dependents(

@@ -96,7 +96,7 @@ def test_a_user_who_may_not_switch_power_is_found_by_a_question(code: int) -> No
     error = refusal({PRIVILEGE: (code,), STATUS: ON}, lambda it: it.state("nas"))
     assert isinstance(error, Rejected)
     assert "does not give user ops the privilege level Operator" in str(error)
-    assert "ipmitool channel setaccess CHANNEL USERID privilege=3" in str(error)
+    assert "on the BMC to Operator" in str(error)
 
 
 def test_a_session_that_is_cut_after_the_command(monkeypatch: pytest.MonkeyPatch) -> None:

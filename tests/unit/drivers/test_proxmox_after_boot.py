@@ -6,7 +6,7 @@ from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.proxmox.survey import list_guests, read_guests
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
-from blackstart.model.hypervisors.proxmox_privileges import PRIVILEGES
+from blackstart.model.repairs.proxmox_privileges import PRIVILEGES
 
 CONFIGS = {
     ("qemu", 100): {"name": "router"},

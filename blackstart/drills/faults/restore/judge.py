@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import (
     FaultConfirmation,
@@ -18,6 +18,7 @@ from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, RestoreStepS
 from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_steps
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
+from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
@@ -31,6 +32,7 @@ class FailedRecoveryResult(FaultConfirmation):
     """A negative ``FaultConfirmation`` with a sentence per independent cause, by service key."""
 
     causes: Mapping[str, str]
+    fixes: Mapping[str, str] = field(default_factory=dict)
 
 
 def side_effects(plan: FaultPlan) -> list[RestoreServiceStep]:
@@ -73,15 +75,16 @@ def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> FaultConfirm
     if not pending:
         return UnobservedFaultResult(False, proof.detail)
     causes: dict[str, str] = {}
+    fixes: dict[str, str] = {}
     for status in pending:  # a service comes after those that it requires
         step = status.step
         if cause := next((other.key for other in step.requires if other.key in causes), None):
             causes[cause] += f"; as a result, {step.label} does not work either"
         elif step.service:
             problem, fix = _describe(site, host, status)
-            text = f"{problem}, and did not recover by itself"
-            causes[step.service.key] = f"{text} ({fix})" if fix else text
-    return FailedRecoveryResult(False, f"{host}: {'; '.join(causes.values())}", causes)
+            causes[step.service.key] = f"{problem}, and did not recover by itself"
+            fixes[step.service.key] = fix
+    return FailedRecoveryResult(False, f"{host}: {'; '.join(causes.values())}", causes, fixes)
 
 
 def _succeeds(site: SiteDrivers, host: str, test: str) -> bool:
@@ -119,8 +122,7 @@ def _describe(site: SiteDrivers, host: str, status: RestoreStepStatus) -> tuple[
         f"{container.inspect_command('HostConfig.RestartPolicy.Name')} | grep -qxE 'no|'"
     )
     if container.manager == "docker" and not step.runner and _succeeds(site, host, has_no_policy):
-        fix = (
-            "it has no restart policy; set `restart:` in its Compose file, or run: "
-            f"docker update --restart unless-stopped {container.name}"
+        fix = set_restart_policy(container.name).with_note(
+            "it has no restart policy; if it has a Compose file, also set `restart:` there"
         )
     return f"{label} has stopped", fix

@@ -20,6 +20,7 @@ from blackstart.model.hypervisors.high_availability import (
     replica_failover_harm_and_fix,
     why_survivors_would_not_fence,
 )
+from blackstart.model.repairs.proxmox import set_ha_maintenance
 from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.observe.clusters.kinds import proxmox
 from blackstart.observe.clusters.merge import locate
@@ -215,8 +216,8 @@ class NoHaFencingGuard:
         if node := min({*hit} - {*ha.maintenance}, default=None):
             return (
                 f"high availability is armed and manages {len(ha.managed)} guests, so {fault} may "
-                f"cause it to fence {node}; run: ha-manager crm-command node-maintenance enable "
-                f"{node}, and disable maintenance mode afterwards"
+                f"cause it to fence {node}; run: {set_ha_maintenance(node, enabled=True)}, "
+                "and disable maintenance mode afterwards"
             )
         if not kind.takes_all_down and (guests := active_ha_guests(ha, hit)):
             return (
@@ -227,7 +228,7 @@ class NoHaFencingGuard:
         if ha.master in hit and not kind.reboots:
             return (
                 f"{ha.master} is the HA master, whose watchdog stays armed in maintenance mode, so "
-                f"{fault} may cause it to be fenced; to hand that role on, run there: systemctl "
-                "stop pve-ha-crm; sleep 20; systemctl start pve-ha-crm"
+                f"{fault} may cause it to be fenced; to hand that role on, stop pve-ha-crm there, "
+                "and start it again after 20 seconds"
             )
         return None

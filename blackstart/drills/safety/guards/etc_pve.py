@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
-
-from blackstart.drills.faults.base import manual_command
 from blackstart.drills.safety import etc_pve
 from blackstart.drills.safety.guards.base import (
     GuardResult,
@@ -13,7 +10,7 @@ from blackstart.drills.safety.guards.base import (
     unreadable_refusal,
 )
 from blackstart.errors import DriverError
-from blackstart.model.site.inventory import Backup, Inventory
+from blackstart.model.site.inventory import Backup
 from blackstart.model.values.durations import format_duration
 
 CLOCKS_APART_S = 120.0
@@ -60,13 +57,11 @@ def _check_copy_possible(request: SafetyGuardContext) -> GuardResult:
 def _check_declared_backup(request: SafetyGuardContext, declared: Backup) -> GuardResult:
     seen = request.site.circumstances.newest_file(declared.host, declared.path)
     where = f"{declared.host}:{declared.path}"
-    command = backup_command(request.site.inventory, request.members_down[0], declared)
+    advice = (
+        f"make a backup before the drill: a tar archive of /etc/pve, with mode 0600, in {where}"
+    )
     if seen.value is None:
-        return (
-            f"{unreadable_refusal('the age of the /etc/pve backup', seen)}; make a "
-            "backup before the drill: "
-            f"{command}"
-        )
+        return f"{unreadable_refusal('the age of the /etc/pve backup', seen)}; {advice}"
     age_s = seen.value.age_s
     if age_s < -CLOCKS_APART_S:
         return (
@@ -76,23 +71,8 @@ def _check_declared_backup(request: SafetyGuardContext, declared: Backup) -> Gua
     if age_s > declared.max_age:
         return (
             f"the newest backup of /etc/pve in {where} is {age_s / 86400:.1f} days old (limit: "
-            f"{declared.max_age / 86400:.1f}); make a backup before the drill: {command}"
+            f"{declared.max_age / 86400:.1f}); {advice}"
         )
     return SafetyGuardApproval(
         f"the newest backup of /etc/pve in {where} is {format_duration(max(age_s, 0.0))} old"
     )
-
-
-def backup_command(inventory: Inventory, node: str, declared: Backup) -> str:
-    """Return a shell command that adds a complete archive of a node's ``/etc/pve`` to a backup.
-
-    The archive stays hidden until it is verified, so a failed copy never counts as fresh. It
-    travels as base64 because a login with sudo uses a terminal.
-    """
-    path = shlex.quote(str(declared.path))
-    store = (
-        f"umask 077 && mkdir -p {path} && cd {path} && base64 -di >.part && gzip -t <.part && "
-        "mv .part etc-pve-$(date +%Y%m%d-%H%M%S).tar.gz"
-    )
-    read = manual_command(inventory, node, "tar -C / -czf - etc/pve | base64")
-    return f"{read} | {manual_command(inventory, declared.host, store)}"

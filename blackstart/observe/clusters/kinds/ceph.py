@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.cgroups import GUEST, locate
+from blackstart.model.repairs.units import start_units
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
@@ -129,7 +130,7 @@ class _CephHostOutput:
             health, problem = ClusterMemberHealth.UNHEALTHY, "is not running"
             fields["holds"] = ()
             if own and own.state == "dead":
-                fix = f"systemctl start {own.name}"
+                fix = start_units(own.name)
             elif not own and not self.uses_cephadm:
                 fix += " -u 'ceph-volume@*'"
         return ClusterMember(
@@ -217,12 +218,11 @@ def _local_daemons(host: _CephHostOutput, **fields: Any) -> Iterator[Cluster]:
 
 def _blindspot(host: _CephHostOutput, reply: _CephCommandResult) -> ClusterVisibilityGap:
     if reply.status == _NOT_INSTALLED:
-        install = "cephadm install" if host.uses_cephadm else "install the package"
         text = f"{host.name} does not have the ceph command"
-        return ClusterVisibilityGap(text=text, fix=f"on {host.name}: {install} ceph-common")
+        return ClusterVisibilityGap(text=text, fix=f"add the package ceph-common to {host.name}")
     fix = f"copy ceph.client.admin.keyring to /etc/ceph on {host.name}, and log in there as root"
     if host.uses_cephadm:
-        fix = f"on an admin host: ceph orch host label add {host.name} _admin"
+        fix = f"give {host.name} the label _admin in Ceph's orchestrator"
     return ClusterVisibilityGap(
         text=f"the login on {host.name} has no admin keyring for Ceph", fix=fix
     )

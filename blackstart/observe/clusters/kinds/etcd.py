@@ -44,7 +44,9 @@ _UNVERIFIED = ClusterVisibilityGap(
 _REQUEST_GAPS = {
     51: _UNVERIFIED,
     60: _UNVERIFIED,
-    127: ClusterVisibilityGap(text="etcd's status needs curl or GNU wget", fix="install curl"),
+    127: ClusterVisibilityGap(
+        text="etcd's status needs curl or GNU wget", fix="add the package curl"
+    ),
 }
 _ALARM = re.compile(r"(?:alarm:|ALARM )([A-Z]+)")
 _ALARM_FIXES = {

@@ -79,11 +79,11 @@ def _as_address(host: str) -> str:
 
 def _missing_signal(output: ServerScriptOutput) -> ClusterDefect:
     path = f"{output.last('data')}/standby.signal"
-    touch = shlex.join(["touch", path])
+    advice = f"create {path} as an empty file that the server's user owns"
     return ClusterDefect(
         key="standby-signal",
         text=f"a standby of {ENGINE} has no {path}, so it would start as a second primary",
-        fix=f"in its container, {touch}" if "container" in output else touch,
+        fix=f"in its container, {advice}" if "container" in output else advice,
         machine="localhost",
     )
 

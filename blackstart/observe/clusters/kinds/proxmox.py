@@ -15,6 +15,12 @@ from typing import Any
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
+from blackstart.model.repairs.proxmox import (
+    clear_ha_error,
+    force_quorum,
+    run_replication,
+    set_ha_maintenance,
+)
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
@@ -184,7 +190,7 @@ def _wait_of_guests(
     peers = [node.name for number, node in nodes.items() if number not in quorum.votes]
     return {
         "awaited_peers": (*peers, *([] if quorum.votes.get(0) else [DEVICE])),
-        "force_quorum": f"pvecm expected {sum(quorum.votes.values())}",
+        "force_quorum": str(force_quorum(sum(quorum.votes.values()))),
     }
 
 
@@ -286,7 +292,7 @@ def _ha_defects(tagged: _Tagged, manager: Mapping[str, Any], local: str) -> Iter
         yield ClusterDefect(
             key=f"maintenance/{node}",
             text=f"node {node} is still in HA maintenance mode",
-            fix=f"ha-manager crm-command node-maintenance disable {node}",
+            fix=set_ha_maintenance(node, enabled=False),
             machine=node,
             is_deliberate=True,
         )
@@ -319,8 +325,7 @@ def _guest_defects(
         yield ClusterDefect(
             key=key,
             text=f"HA has given up on {sid}, which is in the error state on {node}",
-            fix=f"repair the guest, then: ha-manager set {sid} --state disabled; sleep 20; "
-            f"ha-manager set {sid} --state started",
+            fix=clear_ha_error(sid).as_advice("repair the guest, then"),
         )
         return
     if state in _MOVING:
@@ -347,7 +352,7 @@ def _replication_defects(tagged: _Tagged, local: str) -> Iterator[ClusterDefect]
                 key=f"replication/{job}",
                 text=f"replication job {job} from {local} to {target} has failed since its last "
                 "sync",
-                fix=f"pvesr schedule-now {job}",
+                fix=run_replication(job),
                 machine=local,
                 is_recovering=failures <= RETRIED_SOON,
             )

@@ -108,13 +108,13 @@ def _count_keys(output: ServerScriptOutput, info: Mapping[str, str]) -> int | No
 
 def _report_unsaved(server: ReplicationMember, detail: str) -> None:
     """Record the hazard. Sentinels do not remove it: a primary can restart before they notice."""
-    persist = "CONFIG REWRITE"
+    persist = "save that setting in its configuration file"
     if "container" in server.output:
         persist = "keep its data directory in a volume, and add `--appendonly yes` to its command"
     server.details |= {
         "hazard": "is a primary that saves nothing, so it would restart empty and erase the "
         f"keys of its replicas ({detail})",
-        "hazard_fix": f"in redis-cli, run CONFIG SET appendonly yes, and then {persist}",
+        "hazard_fix": f"turn `appendonly` on in the running server, and then {persist}",
     }
 
 

@@ -163,7 +163,7 @@ def test_restore_test_refuses_a_guest_that_does_not_fit_in_memory_and_prints_a_f
     assert code == 1
     assert "FAIL" in told
     assert "refused   box: the guest needs 2.0 GiB of memory, but only 0.0 GiB" in told
-    assert "fix: shut down unneeded guests there, or raise `rehearse: {share: ...}`" in told
+    assert "inspect: shut down unneeded guests there, or raise `rehearse: {share: ...}`" in told
 
 
 def test_restore_test_plan_fails_for_a_missing_or_outdated_backup(typed: Any) -> None:
@@ -172,7 +172,7 @@ def test_restore_test_plan_fails_for_a_missing_or_outdated_backup(typed: Any) ->
     assert code == 1
     assert "9.0 days old (the limit is 8.0 days)" in told
     assert "refused   far: the guest has no backup (api pbs)" in told
-    assert "fix: vzdump 102 --storage STORE --mode snapshot" in told
+    assert "inspect: back up guest 102 on a2" in told
 
 
 def test_restore_test_plan_skips_a_backup_that_failed_verification(typed: Any) -> None:
@@ -428,7 +428,10 @@ class TestUpgrade:
                 "app 1 -> 2",
                 "old will be removed",
             ),
-            *("far: no pending upgrades; its lists are 2h old", "fix: run `apt-get update` there"),
+            *(
+                "far: no pending upgrades; its lists are 2h old",
+                "inspect: run `apt-get update` there",
+            ),
         ):
             assert line in told
         assert "far (102)" not in told

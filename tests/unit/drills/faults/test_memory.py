@@ -81,7 +81,7 @@ class TestUntilOom:
             ({"guests": ""}, "has no running guest"),
             ({"guests": 1}, "could not be listed"),
             ({"groups": "\n"}, "guests on a1 could not be counted"),
-            ({"killers": "earlyoom /\n"}, "earlyoom kills .*: systemctl stop earlyoom.service;"),
+            ({"killers": "earlyoom /\n"}, "earlyoom kills .* stop earlyoom.service;"),
             ({"killers": "systemd-oomd /\n"}, "stop systemd-oomd.socket systemd-oomd.service"),
             (
                 {"killers": "systemd-oomd /system.slice\n"},

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
 import tarfile
 from dataclasses import replace
 from pathlib import Path
@@ -101,20 +99,3 @@ def test_etc_pve_backup_guard_refuses_on_a_tar_read_error_but_not_on_a_file_chan
     assert (
         isinstance(EtcPveBackupGuard().refuse(real(tmp_path, tools)), SafetyGuardApproval) is passes
     )
-
-
-@pytest.mark.parametrize("readable", [True, False])
-def test_command_suggested_for_a_missing_etc_pve_backup_creates_one_that_satisfies_the_guard(
-    tmp_path: Path, directory: Path, readable: bool
-) -> None:
-    request = real(tmp_path, etc_pve={"host": "a2", "path": str(tmp_path / "backups/pve")})
-    command = EtcPveBackupGuard().refuse(request).partition("before the drill: ")[2]
-    tools = program(tmp_path / "bin", "ssh", 'for last; do :; done; exec sh -c "$last"')
-    tar = f'shift 2; command -p tar -C {directory.parents[1]} "$@"'
-    program(tools, "tar", tar if readable else "exit 2")
-    environment = {"PATH": f"{tools}:{os.environ['PATH']}"}
-    subprocess.run(["sh", "-c", command], env=environment, capture_output=True, check=readable)
-    assert isinstance(EtcPveBackupGuard().refuse(request), SafetyGuardApproval) is readable
-    if readable:
-        with tarfile.open(next((tmp_path / "backups/pve").iterdir())) as made:
-            assert "etc/pve/priv/token.cfg" in made.getnames()

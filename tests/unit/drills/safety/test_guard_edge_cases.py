@@ -592,11 +592,6 @@ def test_nas_without_a_login_is_judged_only_from_running_clients_with_a_login(
     assert result_of("healthy", power_cut, served | changes) == expected
 
 
-def test_backup_command_reads_the_first_node_that_goes_down(power_cut):
-    changes = backup(3 * DAY_S) | {"plan.nodes_down": ("a1", "a2")}
-    assert result_of("etc-pve-backup", power_cut, changes) == refuses("10.0.0.11...tar -C")
-
-
 def behind(address, carried_by=None):
     """Reach every host through a jump host, which a node may run as an undeclared guest."""
 

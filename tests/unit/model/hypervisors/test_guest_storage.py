@@ -14,7 +14,7 @@ DISK = GuestVolume(key="scsi0", store="fast", volid="fast:vm-100-disk-0")
 @pytest.mark.parametrize(
     ("defined", "state", "kind", "fix"),
     [
-        ({"name": "other"}, {}, "missing", "pvesm add TYPE fast"),
+        ({"name": "other"}, {}, "missing", "add the storage fast"),
         ({"disabled": True}, {}, "disabled", "pvesm set fast --disable 0"),
         ({"nodes": ("pve2",)}, {}, "other-nodes", "--nodes pve2,backup-only"),
         ({"content": ("iso",)}, {}, "content", "--content iso,images"),

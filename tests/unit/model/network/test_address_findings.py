@@ -154,8 +154,7 @@ ELSEWHERE = seen(
     [
         (
             served(held("ipaddress", None), configured_host_entries=seen(())),
-            "release the reservation that has no MAC "
-            f"(maas ADMIN ipaddresses release ip={BOX_AT} force=true)",
+            f"release the reservation of {BOX_AT} that has no MAC",
         ),
         (
             served(held("reservedip", BOX, "192.0.2.90"), configured_host_entries=seen(())),

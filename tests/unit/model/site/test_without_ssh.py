@@ -90,7 +90,7 @@ def test_checks_of_an_unreachable_host_print_as_one_line_and_one_new_finding(
     line = f"unproven {OTHER} does not answer (ssh: connection refused): 84 checks unproven"
     (place,) = (at for at, text in enumerate(said) if text.startswith(line))
     assert f"console of {OTHER}" in said[place + 1]
-    assert "systemctl start ssh" in said[place + 1]
+    assert "start sshd" in said[place + 1]
     assert f"history new findings since the last run: {OTHER}" in said
 
 

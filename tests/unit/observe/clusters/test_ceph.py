@@ -329,8 +329,8 @@ class TestScript:
     @pytest.mark.parametrize(
         ("ceph", "fix"),
         [
-            ("exit 127", "cephadm install ceph-common"),
-            ("echo '[errno 13] RADOS permission denied'; exit 13", "ceph orch host label add"),
+            ("exit 127", "package ceph-common"),
+            ("echo '[errno 13] RADOS permission denied'; exit 13", "the label _admin"),
         ],
     )
     def test_cephadm_host_without_access_gets_a_fix(self, tmp_path, ceph, fix):

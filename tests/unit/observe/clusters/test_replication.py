@@ -95,7 +95,7 @@ def test_replica_that_starts_as_a_second_primary_is_a_loss(kind, before):
 
 def test_standby_without_its_signal_file_is_reported_before_the_restart():
     (damage,) = find_cluster_problems(clusters("postgresql", "signal-removed")[0])
-    assert damage.fix == "on b: touch /var/lib/postgresql/15/main/standby.signal"
+    assert damage.fix.startswith("on b: create /var/lib/postgresql/15/main/standby.signal ")
 
 
 @pytest.mark.parametrize(

@@ -199,7 +199,7 @@ def test_maas(reply: Reply, state: ConnectivityState, said: str, tmp_path: Path)
         found = only(run.check_maas(declared(maas={"url": url, "key": "env:K"}), api))
         api.close()
     assert (found.state, said in found.said) == (state, True)
-    assert ("maas apikey" in found.fix) is (
+    assert ("create an administrator" in found.fix) is (
         reply.status == 200 and state is ConnectivityState.WRONG
     )
 
@@ -242,7 +242,7 @@ def test_k3s(told: Any, state: ConnectivityState, granted: bool) -> None:
     api: Any = K3s(told)
     for found in (only(run.check_k3s_server(api, "k1")), only(run.check_k3s_nodes(api))):
         assert found.state is state
-        assert ("--verb=list --resource=nodes" in found.fix) is granted
+        assert ("may list nodes" in found.fix) is granted
     if told == ("etcd failed",):
         assert "not ready: etcd failed" in only(run.check_k3s_server(api, "k1")).said
 
@@ -312,7 +312,10 @@ class TestDhcp:
 
     def test_one_that_is_down(self, networks: dict[str, bool]) -> None:
         found = only(run.check_dhcp_interface("eno1", networks))
-        assert (found.state, found.fix) == (ConnectivityState.WRONG, "ip link set eno1 up")
+        assert (found.state, found.fix) == (
+            ConnectivityState.WRONG,
+            "connect eno1, and bring it up",
+        )
 
     @pytest.mark.parametrize(
         ("code", "fix"),

@@ -66,8 +66,7 @@ class TestHosts:
         server.make_key(tmp_path / "stranger")
         found = self.look(sshd, key=tmp_path / "stranger")
         assert found.state is ConnectivityState.WRONG
-        copy = f"ssh-copy-id -i {tmp_path}/stranger -p {sshd.port} {ME}@127.0.0.1"
-        assert found.fix == copy
+        assert f"{tmp_path}/stranger to ~{ME}/.ssh/authorized_keys" in found.fix
         assert sshd.dialled() == 1
 
     def test_nobody_listens(self, sshd: server.Sshd) -> None:
@@ -96,7 +95,8 @@ def test_as_whom_a_host_lets_us_in(
     known = contacts(declared(ssh={"user": "drill"}), LocalRunner(tmp_path))
     found = only(run.check_host(known, "pve1"))
     assert (found.state, found.said.startswith(said)) == (state, True)
-    fix = "usermod -aG systemd-journal drill  # on pve1" if state is ConnectivityState.WRONG else ""
+    is_wrong = state is ConnectivityState.WRONG
+    fix = "on pve1, add drill to the group systemd-journal" if is_wrong else ""
     assert found.fix == fix
 
 
@@ -159,14 +159,17 @@ class TestLibvirt:
     @pytest.mark.parametrize(
         ("said", "fix"),
         [
-            ("Failed to connect socket to '/x': Permission denied", "usermod -aG libvirt drill"),
-            ("authentication unavailable: no polkit agent", "usermod -aG libvirt drill"),
+            (
+                "Failed to connect socket to '/x': Permission denied",
+                "add drill to the group libvirt",
+            ),
+            ("authentication unavailable: no polkit agent", "add drill to the group libvirt"),
             ("Cannot recv data", "systemctl status libvirtd.service virtqemud.service"),
         ],
     )
     def test_it_refuses(self, tmp_path: Path, said: str, fix: str) -> None:
         found = self.look(Host(tmp_path, {"list.error": f"error: {said}"}))
-        assert (found.state, found.fix) == (ConnectivityState.WRONG, f"{fix}  # on kvm1")
+        assert (found.state, found.fix) == (ConnectivityState.WRONG, f"on kvm1: {fix}")
         assert said in found.said
 
     def test_it_is_not_woken(self, tmp_path: Path) -> None:
@@ -174,14 +177,14 @@ class TestLibvirt:
         host.program("systemctl", "exit 3")
         found = self.look(host)
         assert (found.state, host.asked) == (ConnectivityState.WRONG, [])
-        assert found.fix.startswith("systemctl start libvirtd.service || ")
+        assert found.fix.startswith("on kvm1: start libvirtd.service")
 
     def test_there_is_no_virsh(self, tmp_path: Path) -> None:
         host = Host(tmp_path, {"list.error": "sh: 1: virsh is not installed"})
         found = self.look(host)
         assert (found.state, found.fix) == (
             ConnectivityState.WRONG,
-            "apt install libvirt-clients  # on kvm1",
+            "on kvm1: the package libvirt-clients is missing",
         )
 
     def test_it_does_not_answer(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

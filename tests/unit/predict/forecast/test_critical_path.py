@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from dataclasses import replace
 
 import pytest
@@ -154,7 +153,7 @@ def test_suggested_startup_changes_for_incus_use_boot_autostart_settings():
     ],
     ids=["succeeds late", "times out"],
 )
-def test_suggested_fix_for_slow_networkd_wait_online_waits_only_for_the_node_ip(units, tmp_path):
+def test_suggested_fix_for_slow_networkd_wait_online_waits_only_for_the_node_ip(units):
     def made(given=SITE, waits_s=120):
         known = sources(given, pve1=journal_of_pve1(4, waits_s, **units), maas=journal_of_maas())
         return proposal(known, "slow-unit")
@@ -165,11 +164,5 @@ def test_suggested_fix_for_slow_networkd_wait_online_waits_only_for_the_node_ip(
         made(graph_sites.with_fstab(SITE, pve1=graph_sites.fstab(graph_sites.NOFAIL, "192.0.2.9")))
         is None
     )
-    file = tmp_path / "systemd-networkd-wait-online.service.d" / "own-address.conf"
-    for command, there in ((made().command, True), (made().undo, False)):
-        here = command.replace("/etc/systemd/system", str(tmp_path))
-        subprocess.run(["sh", "-c", f"systemctl() {{ :; }}; {here}"], check=True)
-        assert file.exists() is there
-        if there:
-            assert file.read_text().splitlines()[:2] == ["[Service]", "ExecStart="]
-            assert "up to 10.0.0.11 |" in file.read_text()
+    assert "wait only for 10.0.0.11" in made().text
+    assert (made().command, made().undo) == ("", "")

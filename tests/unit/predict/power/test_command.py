@@ -156,7 +156,7 @@ def test_power_command_prints_no_go_and_a_fix_when_mains_return_can_leave_hosts_
     assert "leaves nas1, pve1 and pve2 off: mains fail, " in history
     because, fix = lines(output, "")
     assert because.endswith("(the same for pve1, pve2)")
-    assert fix.startswith("  fix: on nas1, pve1 and pve2 set POWEROFF_WAIT=")
+    assert fix.startswith("  inspect: on nas1, pve1 and pve2 set POWEROFF_WAIT=")
     document = json.loads((site.path / "out.json").read_text())
     assert (document["decision"], document["site"]) == ("no-go", "home")
     assert [it["text"] for it in document["windows"] if it["lost"]] == [dead]

@@ -198,7 +198,7 @@ LOSSES: list[tuple[str, str, PowerSetup, History, str]] = [
         "pve1",
         site(ups=DEAF, every=APCUPSD),
         EARLY,
-        "/etc/apcupsd/powerfail && sleep 60",
+        "/etc/apcupsd/powerfail exists, sleeps for 60",
     ),
     (
         "ignores-cut-on-mains",
@@ -291,7 +291,7 @@ LOSSES: list[tuple[str, str, PowerSetup, History, str]] = [
         EARLY,
         "on nas1 set SHUTDOWNCMD",
     ),
-    ("fsd-stays", "pve1", site(ups={"forced": True}), back(5), "systemctl restart nut-server"),
+    ("fsd-stays", "pve1", site(ups={"forced": True}), back(5), "restart nut-server"),
     ("stops-alone", "pve1", site(nas1={"watches": None}), back(400), "on nas1 install nut-client"),
     ("other-ups", "pve2", _two_supplies(), back(999), "plug pve2 into a battery outlet of UPS ups"),
     (

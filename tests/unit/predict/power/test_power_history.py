@@ -97,7 +97,7 @@ def test_host_predicted_to_stay_off_is_shown_with_a_fix_before_the_outage_is_inj
     notes = harness.watcher.notes
     before = notes[: notes.index("inject: power-history lab")]
     assert any(note.startswith("predicted to stay off: a1: ") for note in before)
-    assert any(note.startswith("fix: ") for note in before)
+    assert any(note.startswith("inspect: ") for note in before)
 
 
 @pytest.mark.parametrize(

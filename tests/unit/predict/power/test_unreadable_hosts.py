@@ -81,7 +81,7 @@ def test_power_forecast_reports_only_missing_root_access_when_nut_files_are_unre
     closed = Observed(source="ssh pve1", error="no right", because=cause)
     hosts["pve1"] = hosts["pve1"].model_copy(update={"ups_and_wake_on_lan": closed})
     (line,) = unproven_lines(calculate(HEALTHY.document(), hosts))
-    assert line.endswith(f"{cause.problem}; fix: {cause.fix}")
+    assert line.endswith(f"{cause.problem}; inspect: {cause.fix}")
 
 
 def test_ups_that_reports_no_values_gives_one_unproven_line_that_suggests_upsc() -> None:

@@ -235,7 +235,7 @@ def test_package_is_verified_by_sha512_when_sha256_is_missing(machine: Machine) 
 @pytest.mark.parametrize(
     ("source", "by", "message"),
     [
-        ("file:{}/srv", "SHA256", "comes from a file: source .* `apt-mark hold vim`"),
+        ("file:{}/srv", "SHA256", "comes from a file: source .* hold the package vim"),
         ("copy:{}/srv", "SHA256", "comes from a copy: source"),
         ("", "MD5sum", "lists neither SHA-256 nor SHA-512"),
     ],

@@ -298,38 +298,34 @@ def grub(release: str) -> dict[str, str]:
 
 ENTRY = f"title Linux\nversion {RUNNING}\n"
 SD_BOOT = {"sys/firmware/efi/efivars/LoaderInfo-4a": "\6\0\0\0" + "\0".join("systemd-boot 257")}
-ON_LVM = {"proc/self/mounts": "/dev/mapper/pve-root / ext4 rw 0 0\n"}
-GRUB_REBOOT = f"grub-reboot 'gnulinux-advanced-1f>gnulinux-{RUNNING}-advanced-1f'"
+GRUB_ENTRY = f"gnulinux-advanced-1f>gnulinux-{RUNNING}-advanced-1f"
 
 
 @pytest.mark.parametrize(
     ("files", "tool", "end"),
     [
-        (grub(RUNNING), "grub_reboot", f"once: {GRUB_REBOOT}"),
-        (grub(RUNNING) | ON_LVM, "grub_reboot", f"unset next_entry`: {GRUB_REBOOT}"),
+        (grub(RUNNING), "grub_reboot", GRUB_ENTRY),
         (
             {"boot/grub2/grub.cfg": "insmod blscfg\nblscfg\n", "boot/loader/entries/a.conf": ENTRY},
             "grub2_reboot",
-            "once: grub2-reboot a",
+            "GRUB's entry a",
         ),
         (
             SD_BOOT | grub(RUNNING) | {"efi/loader/entries/a+2-1.conf": ENTRY},
             "bootctl",
-            "once: bootctl set-oneshot a.conf",
+            "systemd-boot's entry a.conf",
         ),
         (
             {"etc/kernel/proxmox-boot-uuids": "AB12-CD34\n"},
             "proxmox_boot_tool",
-            f"pin {RUNNING} --next-boot && proxmox-boot-tool refresh",
+            "pinning it for the next boot",
         ),
         ({}, "apt_get", "offers an earlier kernel"),
     ],
 )
-def test_kernel_rollback_gives_the_command_to_boot_the_running_kernel(
-    tmp_path, files, tool, end
-) -> None:
+def test_kernel_rollback_says_how_to_boot_the_running_kernel(tmp_path, files, tool, end) -> None:
     host = host_with(tmp_path, files, lvs="", **{tool: ""})
-    assert str(kernel_rollback(host, RUNNING)).endswith(end)
+    assert kernel_rollback(host, RUNNING).text.endswith(end)
     assert wrong(before(host)) == []
 
 
@@ -340,7 +336,6 @@ def test_upgrade_steps_have_sudo_unless_the_login_is_root(tmp_path, user, sudo) 
     site = Inventory.model_validate({"site": "a", "domain": "a.test", "ssh": login, "nodes": nodes})
     run = UpgradeVerifier(site, None, EVENING)
     run.before({"box": host_with(tmp_path, grub(RUNNING), apt_get="", grub_reboot="")}, {})
-    assert f"once: {sudo}{GRUB_REBOOT}" in text(run)
     assert f"on box: {sudo}apt-get dist-upgrade && {sudo}systemctl reboot" in text(run)
 
 
@@ -349,7 +344,7 @@ def test_pre_upgrade_rollback_check_warns_if_the_running_kernel_is_not_in_the_bo
 ) -> None:
     host = host_with(tmp_path, grub(NEW))
     assert wrong(before(host)) == [("way_back_is_open", "fail", "warning")]
-    assert kernel_rollback(host, RUNNING).repair == "grub-mkconfig -o /boot/grub/grub.cfg"
+    assert kernel_rollback(host, RUNNING).repair == "regenerate GRUB's configuration"
     assert "no longer installed" in kernel_rollback(host, NEW).text
 
 
@@ -357,18 +352,18 @@ def test_pre_upgrade_rollback_check_warns_if_the_running_kernel_is_not_in_the_bo
     ("root", "answer", "end"),
     [
         ("/dev/sda1 / ext4", "", "is not on ZFS, btrfs or LVM"),
-        ("p/os / zfs", "p/os@a\np/os@b", "newest snapshot is p/os@b: zfs snapshot -r p/os@new"),
+        ("p/os / zfs", "p/os@a\np/os@b", "newest snapshot is p/os@b"),
         (
             "/dev/sda2 / btrfs",
             "@\n\tSnapshot(s):\n\t\t\t\t@snaps/1\n\tQuota group:\t\tn/a",
-            "is @snaps/1: btrfs subvolume snapshot -r / /.new",
+            "is @snaps/1",
         ),
         (
             "/dev/mapper/v-r / xfs",
             "  /dev/mapper/v-r|v|r|||16380.00\n  /dev/mapper/v-s|v|s||r|16380.00",
-            "is v/s: lvcreate -s -n new -L 8192m v/r",
+            "is v/s",
         ),
-        ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|pool||0 ", ": lvcreate -s -n new v/r"),
+        ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|pool||0 ", "it has no snapshot"),
         ("/dev/mapper/v-r / xfs", "  /dev/mapper/v-r|v|r|||0 ", "no space for a new one"),
     ],
 )
@@ -377,7 +372,7 @@ def test_rollback_advice_names_an_existing_root_snapshot_or_suggests_taking_one(
 ) -> None:
     tools = dict.fromkeys(("zfs", "btrfs", "lvs"), f"echo '{answer}'")
     host = host_with(tmp_path, {"proc/self/mounts": f"{root} rw 0 0\n"}, **tools)
-    assert str(snapshot_rollback(host.root, "new")).endswith(end)
+    assert snapshot_rollback(host.root).text.endswith(end)
 
 
 @pytest.mark.parametrize("verdict", list(Verdict))
