@@ -19,7 +19,6 @@ from blackstart.checking.packages import (
 )
 from blackstart.linux.systemd import quote_units
 from blackstart.model.hosts.services import NEEDS_ROOT_REASON
-from blackstart.model.repairs.units import enable_units, unmask_units
 from blackstart.model.results.cause import (
     first_cause_if_all_known,
     needs_root_cause,
@@ -44,7 +43,6 @@ __all__ = [
     "chain",
     "edit_file_command",
     "edit_lines_command",
-    "enable_units",
     "first_cause_if_all_known",
     "format_duration",
     "join_fixes",
@@ -56,6 +54,5 @@ __all__ = [
     "rebuild_initrd_command",
     "save_iptables_rules_fix",
     "storage_not_active_cause",
-    "unmask_units",
     "with_shell_comment",
 ]

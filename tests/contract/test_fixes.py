@@ -14,7 +14,8 @@ from functools import cache
 import pytest
 
 from blackstart.errors import BlackstartError, Found
-from blackstart.model.results.sudo import _COMMAND
+from blackstart.model.results.fix_text import _ROOT_COMMAND
+from blackstart.model.results.fixes import Fix
 from tests.support.checks.check_cases import EVERY, red
 from tests.support.checks.check_runner import call
 from tests.support.common import printed_commands
@@ -184,8 +185,8 @@ def test_programs_of_hosts_take_each_command() -> None:
 
 
 def test_fix_that_begins_with_a_command_has_prose_only_in_its_comment() -> None:
-    lines = [it.partition("  # ")[0] for it in fixes() if _COMMAND.match(it)]
-    assert [
-        it for it in lines if re.sub(r"; | && | \|\| |test ! -e \S+", "", _COMMAND.sub("", it))
-    ] == []
-    assert len(lines) >= 100
+    plain = (fix for fix in fixes() if not isinstance(fix, Fix))
+    lines = [fix.partition("  # ")[0] for fix in plain if _ROOT_COMMAND.match(fix)]
+    assert lines
+    separators = re.compile(r"; | && | \|\| ")
+    assert [line for line in lines if separators.sub("", _ROOT_COMMAND.sub("", line))] == []

@@ -45,6 +45,7 @@ from blackstart.drivers.proxmox.snapshot import ProxmoxFactsReader
 from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, proxmox_cluster_members
+from blackstart.model.results.fixes import join_fixes
 from blackstart.model.results.reachability import ConnectivityResult
 from blackstart.model.site.inventory import Inventory, ProxmoxAccess
 
@@ -201,7 +202,7 @@ def examine_token(inventory: Inventory, api: ProxmoxApiClient) -> tuple[Connecti
         if lacked:
             problems += [f"the token lacks {lacks}", _NOT_READ_ONLY]
             fixes.append(rights.command(release))
-        return (misconfigured_result(thing, "; ".join(problems), "; ".join(fixes)),)
+        return (misconfigured_result(thing, "; ".join(problems), join_fixes(fixes)),)
     but = f"; hidden from the token: {', '.join(unseen)}" if unseen else ""
     if lacked:
         but = f", except for {lacks}{but}; to grant the rest: {rights.command(release)}"
