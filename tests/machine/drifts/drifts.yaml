@@ -197,6 +197,16 @@ drifts:
     - do: sed -i 's/policy accept/policy drop/' /etc/nftables.conf
       says: the firewall rules in /etc/nftables.conf would block
       undo: sed -i 's/policy drop/policy accept/' /etc/nftables.conf
+  firewall_loads_and_admits_ssh:
+    - step: 3
+      do: |
+        write /etc/vpn.nft 'add rule inet filter input iif vpn0 accept' ''
+        write /etc/systemd/system/vpn-rules.service '[Unit]' DefaultDependencies=no \
+            After=nftables.service Before=network-pre.target '[Service]' Type=oneshot \
+            'ExecStart=/usr/sbin/nft -f /etc/vpn.nft' '[Install]' WantedBy=multi-user.target
+        write /etc/systemd/system/network-pre.target '[Unit]' Description=network-pre
+        systemctl -q enable vpn-rules
+      says: vpn-rules.service cannot load /etc/vpn.nft:1 at boot
   blocked_ports_stay_blocked:
     - step: 3
       do: |

@@ -256,6 +256,8 @@ class FirewallReplay:
             if name not in self._replayed_units:
                 yield f"{name} may admit the login"
         for step in self._steps:
+            if "DOCKER-USER" in step.words and "docker.service" in self._before(step.unit):
+                continue  # it fails only in the replay, which lacks Docker's chains
             is_relevant = step.file or not any(map(_NOT_ADMITTING.fullmatch, step.words))
             if step.error and step.kind == "required" and step.unit == unit:
                 yield f"{unit} may stop at {step.place}"

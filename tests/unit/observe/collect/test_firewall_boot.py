@@ -122,6 +122,7 @@ def test_drop_in_blocks_a_login_that_an_unsaved_chain_admits(host):
         (IPV4, [DROP_ALL, "", "iptables -I DOCKER-USER -j DROP"], None),
         (f"{IPV4}22", ["iptables -A INPUT -p tcp --dport 2222 -j ACCEPT", DROP_ALL], None),
         (f"{IPV4}22", ["iptables -A INPUT -p tcp --dport 22 -j ACCEPT", DROP_ALL], 3),
+        (IPV4, ["iptables -I DOCKER-USER -j DROP", DROP_ALL], 3),
         (IPV6, [DROP_ALL], None),
         (IPV6, ["/sbin/ip6tables -P INPUT DROP", DROP_ALL], 2),
         (
@@ -136,7 +137,7 @@ def test_drop_in_blocks_a_login_that_an_unsaved_chain_admits(host):
 )
 def test_commands_of_a_custom_unit(host, connection, commands, line):
     host.connection = connection
-    host.unit("local", *commands)
+    host.unit("local", *commands, after="docker.service")
     assert host.problems() == ([("lockout", f"local.service:{line}", True)] if line else [])
 
 
