@@ -55,8 +55,8 @@ def test_findings_derived_from_sentences_keep_their_ids(sample):
 
 @pytest.mark.parametrize("sample", ["524ef6c2", "c12a0586", "bbe1dbf7"], indirect=True)
 def test_findings_and_host_states_are_read(sample):
-    for name in ("key", "known_hosts"):
-        (sample / name).touch(mode=0o600)
+    inventory = sample / "site.yaml"  # one sample's paths were shortened, which no version accepts
+    inventory.write_text(inventory.read_text().replace("file:k", "file:/k"))
     assert run("inventory", "check", "site.yaml").exit_code == 0
     stored = json.loads((sample / "reports/findings/home.json").read_text())
     listed = run("findings", "list", "--all", "--inventory", "site.yaml").output
