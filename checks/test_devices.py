@@ -11,7 +11,6 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, skip_if_container, value_of
 from blackstart.facts import DeviceWithDriver, FileLine, HostBootFacts, ModprobeChanges
-from blackstart.helpers.findings import rebuild_initrd_command
 
 pytestmark = pytest.mark.check
 
@@ -72,5 +71,5 @@ def test_devices_keep_their_drivers(host: str, host_boot_facts: BootFactsByHost)
             for user, path, it in wrong
         ),
         evidence=tuple(dict.fromkeys(f"ssh {host}: {rule.where}" for _, _, rule in wrong)),
-        fix=f"stop using the device, or remove that rule, then: {rebuild_initrd_command(facts)}",
+        fix="remove that rule and rebuild the initrd, or stop using the device",
     )

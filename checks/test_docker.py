@@ -29,7 +29,6 @@ from blackstart.helpers.boot import (
 )
 from blackstart.helpers.docker import (
     BOOT_RESTART_POLICIES,
-    compose_up_command,
     declared_compose_projects,
     docker_facts,
     docker_facts_from_view,
@@ -37,9 +36,12 @@ from blackstart.helpers.docker import (
     is_started_by_unit_or_script,
     matches_compose_project,
     running_permanent_containers,
+    set_restart_policy,
 )
 from blackstart.helpers.findings import (
+    Fix,
     edit_file_command,
+    join_fixes,
     omit_accepted_unless_all,
     with_shell_comment,
 )
@@ -71,8 +73,8 @@ def test_volumes_have_their_containers(
     boot.expect(
         bool(docker.containers) or not kept,
         f"Docker has no containers at all, although it has {', '.join(kept)}",
-        fix="recreate the containers by running this in each project's directory: docker compose "
-        "up -d (Compose 1: docker-compose up -d)",
+        fix="recreate the containers with Compose in each project's directory, once you have "
+        "checked that Docker's data directory and their disks are mounted",
         touches=declared,
     )
 
@@ -149,14 +151,15 @@ def _boot_script_in_project_directory(
     )
 
 
-def _restart_policy_fix(item: DockerContainer) -> str:
-    """Return instructions for giving a container a restart policy, which ``--rm`` rules out."""
-    if item.project:
-        file = item.files[-1] if item.files else "the Compose file"
-        return f"add restart: unless-stopped to {file}, then: {compose_up_command([item])}"
-    if item.removed:
-        return f"run {item.name} with --restart=unless-stopped instead of --rm"
-    return f"docker update --restart=unless-stopped {item.name}"
+def _restart_policy_fix(container: DockerContainer) -> Fix:
+    """Return the fix that gives a container a restart policy, which ``--rm`` rules out."""
+    if container.removed:
+        return Fix.advice(f"run {container.name} with --restart=unless-stopped instead of --rm")
+    fix = set_restart_policy(container.name)
+    if not container.project:
+        return fix
+    file = container.files[-1] if container.files else "the Compose file"
+    return fix.with_note(f"to keep it after an update, add restart: unless-stopped to {file}")
 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
@@ -205,7 +208,7 @@ def test_containers_start_with_the_engine(
         not wrong,
         f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
-        fix="; ".join(dict.fromkeys(map(_restart_policy_fix, left))),
+        fix=join_fixes(map(_restart_policy_fix, left)),
         touches=declared_compose_projects(inventory, host),
         items=(item.name for item in left),
     )
@@ -364,9 +367,7 @@ def test_no_stopped_container_takes_a_port(
             f"{new.name}"
             for old, new, port in wrong
         ),
-        fix="; ".join(
-            dict.fromkeys(f"docker update --restart=no {old.name}" for old, _, _ in wrong)
-        ),
+        fix=join_fixes(set_restart_policy(old.name, policy="no") for old, _, _ in wrong),
         touches=declared_compose_projects(inventory, host),
         items=(old.name for old, _, _ in wrong),
     )
@@ -398,7 +399,8 @@ def test_swarm_wants_no_key(
         "Docker Swarm has autolock on, so after a reboot it stays locked until someone enters "
         "the key",
         evidence=f"ssh {host}: docker info",
-        fix="docker swarm update --autolock=false",
+        fix="turn off the swarm's autolock setting, which leaves its keys unencrypted on the "
+        "managers' disks, or have the unlock key ready",
         touches=declared_compose_projects(inventory, host),
     )
 
@@ -447,8 +449,8 @@ def test_containers_keep_their_data(
             for name, path in wrong
         ),
         evidence=(facts.docker.source, facts.mounted.source),
-        fix="copy the data to a disk, use that path in the container's definition, then: "
-        + compose_up_command(containers),
+        fix="copy the data to a disk, use that path in the container's definition, and recreate "
+        "the container",
         touches=declared_compose_projects(inventory, host),
         items=(name for name, _ in wrong),
     )

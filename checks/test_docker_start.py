@@ -45,7 +45,6 @@ from blackstart.helpers.boot import (
 )
 from blackstart.helpers.docker import (
     BOOT_RESTART_POLICIES,
-    compose_up_command,
     containers_with_restart_policy,
     custom_steps_before_docker,
     custom_steps_before_unit,
@@ -59,8 +58,12 @@ from blackstart.helpers.docker import (
     running_permanent_containers,
     units_starting_container,
 )
-from blackstart.helpers.findings import add_drop_in_command, append_lines_command
-from blackstart.helpers.network import is_interface_up_before_unit, virtual_addresses_of
+from blackstart.helpers.findings import Fix, join_fixes
+from blackstart.helpers.network import (
+    allow_nonlocal_bind,
+    is_interface_up_before_unit,
+    virtual_addresses_of,
+)
 from blackstart.helpers.storage import (
     is_network_fstype,
     is_numbered_device,
@@ -253,7 +256,9 @@ def test_containers_wait_for_local_mounts(
         unit, target = item.starter or docker_unit(facts), item.mount.target
         paths.setdefault(unit.name, []).append(f'"{target}"' if " " in target else target)
     fix = "; ".join(
-        add_drop_in_command(name, "mounts", "[Unit]", f"RequiresMountsFor={' '.join(targets)}")
+        f"add x-systemd.automount to the fstab options of {', '.join(targets)}, or give "
+        f"{name} RequiresMountsFor={' '.join(targets)} if none of its containers should "
+        "start while that disk is absent"
         for name, targets in paths.items()
     )
     _expect_no_late_mounts(wrong, host, facts, inventory, fix)
@@ -338,9 +343,12 @@ def test_published_addresses_are_up_first(
     ]
     if wrong and (unknown := custom_steps_before_docker(facts)):
         raise Unproven(f"cannot tell whether {unknown} makes Docker wait for {', '.join(wrong)}")
-    versions = sorted({"ipv6" if ":" in address else "ipv4" for address in wrong})
-    file = "/etc/sysctl.d/90-docker.conf"
-    settings = [f"net.{version}.ip_nonlocal_bind=1" for version in versions]
+    fixes = (
+        Fix.advice("add net.ipv6.ip_nonlocal_bind=1 to a .conf file in /etc/sysctl.d")
+        if ":" in address
+        else allow_nonlocal_bind()
+        for address in wrong
+    )
     expect(
         not wrong,
         "; ".join(
@@ -350,7 +358,7 @@ def test_published_addresses_are_up_first(
             for it in wrong
         ),
         evidence=(facts.docker.source, facts.nics.source, facts.nonlocal_bind_ip_versions.source),
-        fix=f"{append_lines_command(file, *settings)} && sysctl -p {file}",
+        fix=join_fixes(fixes),
         items=(
             item.name
             for item in containers_with_restart_policy(docker_facts(facts))
@@ -398,8 +406,8 @@ def test_shared_network_is_there_first(
         not wrong,
         f"Docker {docker.version} may start {', '.join(item.name for item in wrong)} before the "
         "container whose network it shares, and that start would fail",
-        fix=f"upgrade Docker to {FIRST_ORDERED_VERSION}, or add a unit that starts after "
-        f"docker.service and runs this in the project's directory: {compose_up_command(wrong)}",
+        fix=f"upgrade Docker to {FIRST_ORDERED_VERSION}, or add a unit that brings the Compose "
+        "project up after docker.service",
         touches=declared_compose_projects(inventory, host),
         items=(item.name for item in wrong),
     )
@@ -464,8 +472,7 @@ def test_containers_get_devices_by_a_lasting_name(
             f"{name} uses {path}, which may be a different device after a reboot"
             for name, path in wrong
         ),
-        fix=f"use {', '.join(places)} in the container's definition, then: "
-        + compose_up_command(docker_facts_from_view(boot).containers),
+        fix=f"use {', '.join(places)} in the container's definition, and recreate the container",
         touches=declared_compose_projects(inventory, host),
         items=(name for name, _ in wrong),
     )

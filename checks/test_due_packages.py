@@ -39,7 +39,7 @@ from blackstart.helpers.docker import (
     docker_facts,
     running_permanent_containers,
 )
-from blackstart.helpers.findings import abbreviate_names
+from blackstart.helpers.findings import Fix, abbreviate_names
 from blackstart.helpers.upgrades import (
     NO_PACKAGE_MANAGER_REASON,
     release_skipped_by_upgrade,
@@ -119,12 +119,12 @@ def _broken_plan_fix(plan: UpgradePlan) -> str:
     return "apt-get -s --fix-broken install  # this previews a repair"
 
 
-def _hold_command(plan: UpgradePlan, names: Iterable[str]) -> str:
-    """Return the command that keeps these packages from being upgraded or removed."""
-    unique = [*dict.fromkeys(names)]
+def _hold_advice(plan: UpgradePlan, names: Iterable[str]) -> str:
+    """Return instructions for keeping these packages from being upgraded or removed."""
+    packages = ", ".join(dict.fromkeys(names))
     if plan.manager == "dnf":
-        return shlex.join(["dnf", "upgrade", f"--exclude={','.join(unique)}"])
-    return shlex.join(["apt-mark", "hold", *unique])
+        return f"exclude {packages} from the upgrade"
+    return f"hold {packages} with apt-mark(8)"
 
 
 def _running_unit_names(boot: HostBootFacts) -> list[str]:
@@ -155,12 +155,12 @@ def test_no_package_is_half_installed(host: str, pending_upgrades: HostDues) -> 
     The upgrade would stop at the half-installed packages.
     """
     plan, source = _plan_or_skip(pending_upgrades, host)
-    fix = "dpkg --configure -a" if plan.manager == "apt" else "dnf check --duplicates"
+    command = "dpkg --audit" if plan.manager == "apt" else "dnf check --duplicates"
     expect(
         not plan.unfinished,
         f"a package installation has not finished: {abbreviate_names(plan.unfinished)}",
         evidence=source,
-        fix=f"if the installation is still running, wait for it; otherwise: {fix}",
+        fix=f"{command} # wait for the installation if it is still running; otherwise complete it",
     )
 
 
@@ -176,7 +176,7 @@ def test_every_package_source_has_a_list(host: str, pending_upgrades: HostDues) 
         f"apt has no package list for {abbreviate_names(plan.unlisted)}, so upgrades "
         "from those sources are missed",
         evidence=source,
-        fix="apt-get update  # correct or remove each source that fails",
+        fix=Fix.advice("correct or remove each source that fails", "apt-get update"),
     )
 
 
@@ -222,8 +222,8 @@ def test_upgrade_removes_nothing_vital(
         not vital,
         f"the upgrade would remove {abbreviate_names(vital.values())}",
         evidence=source,
-        fix="check whether a package source is missing or points to another release; until then: "
-        + _hold_command(plan, vital),
+        fix="check whether a package source is missing or points to another release; until then, "
+        + _hold_advice(plan, vital),
     )
 
 
@@ -238,8 +238,7 @@ def test_upgrade_removes_nothing_else(
         not others,
         f"the upgrade would remove {abbreviate_names(others)}",
         evidence=source,
-        fix="hold the packages that you still need, for example: "
-        f"{_hold_command(plan, others[:1])}",
+        fix=f"keep the packages that you still need; for example, {_hold_advice(plan, others[:1])}",
     )
 
 
@@ -274,8 +273,8 @@ def test_upgrade_downgrades_nothing(host: str, pending_upgrades: HostDues) -> No
         not older,
         f"the upgrade would downgrade {abbreviate_names(f'{it.name} to {it.new}' for it in older)}",
         evidence=source,
-        fix="correct the package pin or the priority of the source; until then: "
-        + _hold_command(plan, (it.name for it in older)),
+        fix="correct the package pin or the priority of the source; until then, "
+        + _hold_advice(plan, (it.name for it in older)),
     )
 
 
@@ -505,14 +504,13 @@ def test_due_kernel_has_the_modules_in_use(
         if not it.shipped
     }
     packages = [*dict.fromkeys(filter(None, needs.values()))]
-    install = ["apt-get" if plan.manager == "apt" else "dnf", "install", *packages]
     expect(
         not packages,
         f"kernel {release} would be installed without {abbreviate_names(packages)}, so "
         "it would have no "
         "module " + abbreviate_names(name for name, package in needs.items() if package),
         evidence=source,
-        fix=f"{shlex.join(install)}  # before the reboot",
+        fix=f"before the reboot, install {', '.join(packages)}",
     )
     dropped = _modules_dropped_by_kernel(plan, release)
     expect(
@@ -521,7 +519,7 @@ def test_due_kernel_has_the_modules_in_use(
         "which is in use now",
         evidence=source,
         fix=f"keep booting {now} until a new kernel has the module: "
-        + _hold_command(plan, (it.name for it in plan.incoming if it.kernel == release)),
+        + _hold_advice(plan, (it.name for it in plan.incoming if it.kernel == release)),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(
@@ -549,13 +547,11 @@ def test_due_kernel_gets_an_initrd(
         pytest.skip(f"the running kernel {kernels.running} has no initrd ({boot.kernels.source})")
     creators = {*value_of(ground).initrd_makers} - {it.name for it in plan.to("remove")}
     creators |= {it.name for it in plan.to("install")} & {"initramfs-tools", "dracut"}
-    command = "update-initramfs -c -k" if plan.manager == "apt" else "dracut --kver"
     expect(
         bool(creators),
         f"kernel {release} would be installed, but no hook in /etc/kernel would build its initrd",
         evidence=(source, ground.source),
-        fix="restore the hook of initramfs-tools or dracut; or, before the reboot: "
-        + f"{command} {'all' if ' ' in release else shlex.quote(release)}",
+        fix="restore the hook of initramfs-tools or dracut, or build the initrd before the reboot",
     )
 
 
@@ -621,8 +617,7 @@ def test_upgrade_keeps_changed_configuration(host: str, pending_upgrades: HostDu
         not certain,
         f"the upgrade would ask whether to replace your {abbreviate_names(certain)}",
         evidence=source,
-        fix="keep your versions, and merge each .dpkg-dist file afterwards: "
-        "apt-get -o Dpkg::Options::=--force-confold dist-upgrade",
+        fix="keep your versions when dpkg asks, and merge each .dpkg-dist file afterwards",
     )
     if plan.edited:
         files = abbreviate_names(f"{it.path} ({it.package})" for it in plan.edited)
@@ -713,7 +708,7 @@ def test_upgrade_keeps_containers_up(
         + f"; Docker would not start {abbreviate_names(down)} again"
         * bool(down),
         evidence=(source, ground.source),
-        fix='set "live-restore": true in /etc/docker/daemon.json, then: systemctl reload docker',
+        fix='set "live-restore": true in /etc/docker/daemon.json, and reload Docker',
         touches=declared_compose_projects(inventory, host),
     )
 
@@ -756,5 +751,5 @@ def test_upgrade_keeps_the_database_format(
         not changing,
         "; ".join(changing.values()),
         evidence=source,
-        fix=f"dump the data and migrate it separately; until then: {_hold_command(plan, changing)}",
+        fix=f"migrate the data separately, from a dump; until then, {_hold_advice(plan, changing)}",
     )

@@ -19,7 +19,6 @@ from blackstart.helpers.boot import (
     find_boot_script_running,
     services_using_path_at_boot,
 )
-from blackstart.helpers.findings import package_install_command
 from blackstart.helpers.storage import (
     follow_bind_mount,
     fstab_entry_containing,
@@ -39,17 +38,17 @@ UNCLEAR_KEYS = {
     "try-empty-password": "an empty passphrase",
 }
 """crypttab(5) options that may or may not need user interaction, with a description of each."""
-CLEVIS_SYSTEMD_FIX = (
-    "the initrd unlocks only the root volume; for other volumes: {} clevis-systemd, then: "
-    "systemctl enable clevis-luks-askpass.path"
+CLEVIS_SYSTEMD_ADVICE = (
+    "the initrd unlocks only the root volume; other volumes need the package clevis-systemd, with "
+    "clevis-luks-askpass.path enabled"
 )
-CLEVIS_FIX = (
-    "apt install clevis-tpm2 clevis-initramfs; clevis luks bind -d {} tpm2 '{{}}'; then: "
-    "update-initramfs -u"
+CLEVIS_ADVICE = (
+    "bind {} to the TPM with Clevis (packages clevis-tpm2 and clevis-initramfs), and rebuild the "
+    "initrd; see clevis-luks-bind(1)"
 )
-CRYPTENROLL_FIX = (
-    "systemd-cryptenroll --tpm2-device=auto {}, and add the option tpm2-device=auto in "
-    "/etc/crypttab; then rebuild the initrd (dracut --force, mkinitcpio -P)"
+CRYPTENROLL_ADVICE = (
+    "enrol the TPM for {} with systemd-cryptenroll(1), add the option tpm2-device=auto in "
+    "/etc/crypttab, and rebuild the initrd"
 )
 DHCP_METHODS = ("dhcp", "on", "any", "bootp", "rarp", "both")
 YES = ("yes", "true", "on", "1")
@@ -78,15 +77,15 @@ def _has_derived_key(entry: CrypttabLine) -> bool:
     return entry.early and any(it.endswith("decrypt_derived") for it in scripts)
 
 
-def _unattended_unlock_fix(wrong: list[CrypttabLine], facts: HostBootFacts) -> str:
+def _unattended_unlock_fix(wrong: list[CrypttabLine]) -> str:
     """Return instructions for unlocking these volumes unattended.
 
     ``nofail`` is not suggested for volumes that the initrd unlocks, because the boot needs them.
     """
     if any(entry.clevis and not entry.key for entry in wrong):
-        return CLEVIS_SYSTEMD_FIX.format(package_install_command(facts))
+        return CLEVIS_SYSTEMD_ADVICE
     if wrong and all(entry.early for entry in wrong):
-        how = CLEVIS_FIX if any(entry.debian for entry in wrong) else CRYPTENROLL_FIX
+        how = CLEVIS_ADVICE if any(entry.debian for entry in wrong) else CRYPTENROLL_ADVICE
         return how.format(wrong[0].device.replace("UUID=", "/dev/disk/by-uuid/"))
     return (
         "bind the volume to a TPM or a Tang server (systemd-cryptenroll, clevis), or add nofail "
@@ -281,7 +280,7 @@ def test_no_encrypted_volume_waits_for_a_person(
             for entry in wrong
         ),
         evidence=cite_lines(host, wrong),
-        fix=_unattended_unlock_fix(wrong, facts),
+        fix=_unattended_unlock_fix(wrong),
     )
     asking = [entry for entry in entries if _contacts_tang_before_network(entry, facts)]
     unverified = [
@@ -297,8 +296,8 @@ def test_no_encrypted_volume_waits_for_a_person(
             for it in early
         ),
         evidence=cite_lines(host, early),
-        fix="add _netdev to the volume's options in /etc/crypttab and /etc/fstab, then: "
-        f"systemctl daemon-reload; systemctl enable {REMOTE_CRYPTSETUP_TARGET}",
+        fix="add _netdev to the volume's options in /etc/crypttab and /etc/fstab, and enable "
+        f"{REMOTE_CRYPTSETUP_TARGET}",
     )
     closed = [entry for entry in entries if _is_netdev_volume_never_unlocked(entry, facts)]
     expect(
@@ -306,7 +305,7 @@ def test_no_encrypted_volume_waits_for_a_person(
         f"nothing unlocks {', '.join(it.name for it in closed)} at boot: "
         f"{REMOTE_CRYPTSETUP_TARGET} is disabled",
         evidence=cite_lines(host, closed),
-        fix=f"systemctl enable {REMOTE_CRYPTSETUP_TARGET}",
+        fix=f"{REMOTE_CRYPTSETUP_TARGET} must be enabled",
     )
     if unverified:
         names = ", ".join(entry.name for entry in unverified)
@@ -364,5 +363,5 @@ def test_remote_unlock_has_its_own_address(host: str, host_boot_facts: BootFacts
         ),
         fix=f"add ip={static} to the kernel command line"
         if last.file == "/proc/cmdline"
-        else f"set IP={static} in {last.file}, then: update-initramfs -u",
+        else f"set IP={static} in {last.file}, and rebuild the initrd",
     )

@@ -1,15 +1,13 @@
 """Check that everything in fstab mounts at boot without waiting for a missing device or server.
 
 Reads /etc/fstab, /etc/crypttab, /etc/hosts, cloud-init's templates, lsblk and links under /dev. The
-network mount checks share one fix, ``_netdev,nofail,x-systemd.automount``: the boot does not wait,
+network mount checks recommend ``_netdev,nofail,x-systemd.automount``: the boot does not wait,
 and the mount is retried on each access. Containers have no automount, so NFS gets ``bg`` there.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
-from shlex import quote
 
 import pytest
 
@@ -27,7 +25,6 @@ from blackstart.checking import (
 from blackstart.facts import FstabLine, HostBootFacts, Inventory
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
-    edit_file_command,
     edit_lines_command,
     format_duration,
     join_fixes,
@@ -38,6 +35,7 @@ from blackstart.helpers.storage import (
     fstab_entry_containing,
     has_block_device_source,
     has_mount_timeout,
+    invalid_mount_option_fix,
     is_automount,
     is_compatible_fstype,
     is_ip_address,
@@ -52,6 +50,7 @@ from blackstart.helpers.storage import (
     mount_retry_duration_s,
     mount_servers,
     network_mount_options_fix,
+    required_network_mount_fix,
     resolve_block_device,
     visible_mount_at,
 )
@@ -191,17 +190,6 @@ def _current_mount_options(boot: HostBootView, line: FstabLine) -> list[str]:
     return [option.partition("=")[0] for option in mount.options] if mount else []
 
 
-def _option_fix(line: FstabLine, option: str) -> str:
-    """Return a command that corrects a misspelled option, or else opens its line."""
-    meant = misspelled_mount_options(line).get(option)
-    if meant is None or not re.fullmatch(r"[\w-]+", option, re.ASCII):
-        return edit_file_command(line, "correct or remove the option", then=DAEMON_RELOAD_COMMAND)
-    script = rf"{line.line}s/^(\s*(\S+\s+){{3}}(\S*,)?){option}(,|\s|$)/\1{meant}\4/"
-    return (
-        f"sed -i -E --follow-symlinks {quote(script)} {quote(line.file)} && {DAEMON_RELOAD_COMMAND}"
-    )
-
-
 def _expect_valid_options(boot: HostBootView, invalid: Mapping[FstabLine, list[str]]) -> None:
     lines = [line for line, names in invalid.items() if names]
     boot.expect(
@@ -212,7 +200,11 @@ def _expect_valid_options(boot: HostBootView, invalid: Mapping[FstabLine, list[s
             for line in lines
         ),
         lines=lines,
-        fix=join_fixes(_option_fix(line, name) for line in lines for name in invalid[line]),
+        fix=join_fixes(
+            invalid_mount_option_fix(line, name, boot.facts)
+            for line in lines
+            for name in invalid[line]
+        ),
         items=(line.path for line in lines),
     )
 
@@ -294,7 +286,7 @@ def test_network_mount_is_not_required(
         f"the boot requires {', '.join(line.path for line in wrong)}, so it hangs or fails if the "
         "file server is down",
         lines=wrong,
-        fix=network_mount_options_fix(wrong, boot.facts),
+        fix=required_network_mount_fix(wrong, boot.facts),
         touches=_inventory_mount_names(inventory, host, wrong),
         # A plain reboot is safe as long as the server stays up.
         harms=None

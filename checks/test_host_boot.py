@@ -43,7 +43,6 @@ PMXCFS = "pve-cluster.service"
 BOOTED_FROM = "/boot/"
 RED_HAT = re.compile(r"\.(el|fc)\d")
 """Matches the kernel releases of Fedora, Red Hat and their derivatives."""
-INITRD = ("update-initramfs -c -k", "dracut --force --kver")
 SEPARATE = ("/boot", "/efi", "/boot/efi")
 
 READ_ONLY_BY_DESIGN = ("zfs", "squashfs", "erofs", "overlay")
@@ -85,7 +84,7 @@ def test_own_name_is_an_address_of_its_own(
         f"{own.name} resolves to {', '.join(wrong) or 'nothing'} instead of an address on one of "
         "its active interfaces, so the next boot would hang in pmxcfs",
         evidence=(*lines, facts.hostname_resolution.source, facts.nics.source),
-        fix="make this the only line for the node in /etc/hosts: "
+        fix="this must be the only line for the node in /etc/hosts: "
         f"{inventory.nodes[machine].address} {own.name}.{inventory.domain} {own.name}",
     )
 
@@ -121,18 +120,13 @@ def _installed_kernels(boot: HostBootView) -> KernelReleases:
     return kernels
 
 
-def _grub_update_command(file: str) -> str:
-    """Return the command that regenerates this grub.cfg. Fedora and openSUSE lack update-grub."""
-    return "update-grub" if file.startswith("/boot/grub/") else f"grub2-mkconfig -o {file}"
-
-
-def _pin_kernel_fix(release: str) -> str:
+def _pin_kernel_advice(release: str) -> str:
     """Return instructions for making this kernel the default at boot."""
     if release.endswith("-pve"):
-        return f"proxmox-boot-tool kernel pin {release}"
+        return f"pin {release} with proxmox-boot-tool(8)"
     if RED_HAT.search(release):
-        return f"grubby --set-default=/boot/vmlinuz-{release}"
-    return "set GRUB_DEFAULT=saved in /etc/default/grub, then: update-grub; grub-set-default ENTRY"
+        return f"select /boot/vmlinuz-{release} as the default with grubby(8)"
+    return f"select {release} with GRUB_DEFAULT in /etc/default/grub, and regenerate grub.cfg"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -159,8 +153,7 @@ def test_next_kernel_is_whole(host: str, host_boot_facts: BootFactsByHost) -> No
         f"kernel {wanted} boots next, but has no {', no '.join(lacking)}"
         if wanted
         else "there is no kernel in /boot, so the host would not boot",
-        fix=f"{INITRD[bool(RED_HAT.search(wanted or ''))]} {wanted or 'RELEASE'}  # or reinstall "
-        "the kernel package",
+        fix="reinstall the kernel package before you reboot, which also builds its initrd",
     )
     _expect_kernel_files_intact(boot, wanted)
     if bare and kernels.initrds and wanted != kernels.running:
@@ -193,11 +186,7 @@ def _damaged_boot_file_fix(item: BootFile) -> str:
     """Return instructions for replacing a damaged kernel image or initrd."""
     if item.kind == "image":
         return f"reinstall the package of kernel {item.release}"
-    if "/initrd.img-" in item.path:
-        return f"rebuild the initrd: update-initramfs -u -k {item.release}"
-    if item.release not in item.path:
-        return "rebuild the initrd: mkinitcpio -P (Alpine Linux: mkinitfs)"
-    return f"rebuild the initrd: dracut --force --kver {item.release}"
+    return f"rebuild the initrd of kernel {item.release}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -219,12 +208,9 @@ def test_grub_image_matches_its_modules(host: str, host_boot_facts: BootFactsByH
     stale = ", ".join(item.disk for item in images if item.state == "stale")
     directory = images[0].directory
     problem = f"GRUB's core image on {stale} does not match the modules in {directory}"
-    fix = "run grub2-install DISK" if "grub2" in directory else "run grub-install DISK"
-    fix += " for each disk that boots this host"
+    fix = "reinstall GRUB on each disk that boots this host"
     if "grub2" not in directory:
-        fix += (
-            "; on Debian and Ubuntu, also select those disks for upgrades: dpkg-reconfigure grub-pc"
-        )
+        fix += "; on Debian and Ubuntu, reconfigure the package grub-pc to select those disks"
     boot.expect(
         states != {"stale"}, f"{problem}, so the next boot may stop in GRUB's rescue shell", fix=fix
     )
@@ -250,7 +236,7 @@ def test_reboot_keeps_the_kernel(host: str, host_boot_facts: BootFactsByHost) ->
     boot.expect(
         wanted == kernels.running,
         f"kernel {kernels.running} is running, but {wanted or 'no kernel in /boot'} boots next",
-        fix=f"if that is not intended, keep the running kernel: {_pin_kernel_fix(kernels.running)}",
+        fix=f"if that is not intended, {_pin_kernel_advice(kernels.running)}",
     )
 
 
@@ -258,17 +244,17 @@ def _missing_module_fix(name: str, release: str, facts: HostBootFacts) -> str:
     """Return instructions for installing a module for a kernel, based on its path in another."""
     file = value_of(facts.module_files)[name]
     if re.fullmatch(r"(updates/dkms|extra)/[^/]+", file):
-        return f"install the headers of {release}, then: dkms autoinstall -k {release}"
+        return f"add the headers of {release}, and have DKMS build its modules for that kernel"
     if any(unit.name == "akmods.service" for unit in facts.units.value or ()) and "extra/" in file:
-        return f"dnf install kernel-devel-{release}, then: akmods --force --kernels {release}"
+        return f"add the package kernel-devel-{release}, and have akmods build its modules"
     package = f"the package with {name}"
     if file.startswith("kernel/") and "nvidia" not in file:
         if RED_HAT.search(release):
             package = "kernel-modules and kernel-modules-extra"
         elif release.endswith(("-generic", "-raspi")):
             package = "linux-modules-extra"
-    keeping = _pin_kernel_fix(value_of(facts.kernels).running)
-    return f"install {package} for {release}, or keep the running kernel: {keeping}"
+    keeping = _pin_kernel_advice(value_of(facts.kernels).running)
+    return f"add {package} for {release}, or {keeping}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -327,16 +313,16 @@ def test_grub_reads_the_pool_with_the_kernels(host: str, host_boot_facts: BootFa
         "because the pool's top dataset has had a snapshot or a limit, so the host would not boot",
         evidence=facts.grub_zfs_compatibility.source,
         fix="do not reboot yet; the data is intact, and destroying the snapshot does not help. "
-        "Install GRUB 2.12 or later (Debian 12: from bookworm-backports), then: grub-install DISK "
-        "for each boot disk (UEFI: grub-install), and update-grub. Without such a package, copy "
-        "/boot to an ext4 partition and install GRUB there (Proxmox VE: proxmox-boot-tool init)",
+        "Install GRUB 2.12 or later (Debian 12: from bookworm-backports) on each boot disk, "
+        "and regenerate grub.cfg. Without such a package, copy /boot to an ext4 partition "
+        "and install GRUB there; on Proxmox VE, see proxmox-boot-tool(8)",
     )
     expect(
         said == "read",
         "GRUB cannot read the ZFS pool that holds the kernel, so the host would not boot",
         evidence=facts.grub_zfs_compatibility.source,
-        fix="do not reboot; move /boot to ext4 or to a pool made with: zpool create -o "
-        "compatibility=grub2, then: grub-install, update-grub (Proxmox VE: proxmox-boot-tool init)",
+        fix="do not reboot; move /boot to ext4 or to a new pool with compatibility=grub2, "
+        "reinstall GRUB and regenerate grub.cfg; on Proxmox VE, see proxmox-boot-tool(8)",
     )
 
 
@@ -362,7 +348,7 @@ def test_every_boot_partition_is_there(host: str, host_boot_facts: BootFactsByHo
     boot.expect(
         not gone,
         f"proxmox-boot-tool expects a boot partition that does not exist: UUID {', '.join(gone)}",
-        fix="proxmox-boot-tool status  # after a disk was replaced: proxmox-boot-tool init ESP",
+        fix="proxmox-boot-tool status # a replaced disk's boot partition must be initialised",
         harms=("cold-start",) if len(gone) < len(wanted) else None,
     )
 
@@ -401,18 +387,17 @@ def test_grub_does_not_wait_for_a_person(host: str, host_boot_facts: BootFactsBy
             for line in stops
         ),
         evidence=cite_lines(host, stops),
-        fix="remove the rescue parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; "
-        "for a password, "
-        "add --unrestricted to CLASS= in /etc/grub.d/10_linux; then: "
-        + _grub_update_command(menus[0].file),
+        fix="remove the rescue parameter from GRUB_CMDLINE_LINUX in /etc/default/grub; for a "
+        "password, add --unrestricted to CLASS= in /etc/grub.d/10_linux; then regenerate "
+        f"{menus[0].file}",
     )
     waits = [line for line in menus if line.seconds < 0]
     expect(
         not waits,
         f"GRUB waits for a key press at boot: {', '.join(line.text for line in waits)}",
         evidence=cite_lines(host, waits),
-        fix="set GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then: "
-        + _grub_update_command(menus[0].file),
+        fix="set GRUB_TIMEOUT=5 and GRUB_RECORDFAIL_TIMEOUT=5 in /etc/default/grub, then "
+        f"regenerate {menus[0].file}",
     )
 
 
@@ -434,8 +419,8 @@ def test_corosync_starts_with_the_clusters_file(
         compared == "same",
         "the local corosync.conf differs from the cluster's, so the node may not rejoin after a "
         "reboot",
-        fix="systemctl restart pve-cluster  # this copies the cluster's file; then compare the "
-        "files again",
+        fix="diff /etc/pve/corosync.conf /etc/corosync/corosync.conf # if the cluster's file is "
+        "right, a restart of pve-cluster.service copies it",
     )
 
 
@@ -526,8 +511,8 @@ def test_somebody_can_log_in_when_a_mount_fails(
         f"if {', '.join(line.path for line in required)} fails to mount at boot, nobody can log "
         "in to the emergency shell: root is locked",
         lines=required,
-        fix="passwd root  # or let anybody at the console open that shell: systemctl edit "
-        "emergency.service, with [Service] Environment=SYSTEMD_SULOGIN_FORCE=1",
+        fix="give root a password, or let anybody at the console open that shell with "
+        "Environment=SYSTEMD_SULOGIN_FORCE=1 in a drop-in for emergency.service",
     )
 
 

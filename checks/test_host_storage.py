@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from shlex import join, quote
+from shlex import quote
 
 import pytest
 
@@ -37,7 +37,7 @@ from blackstart.helpers.boot import (
     commands_run_at_boot,
     units_ordered_before,
 )
-from blackstart.helpers.findings import add_drop_in_command, join_fixes, rebuild_initrd_command
+from blackstart.helpers.findings import join_fixes
 from blackstart.helpers.storage import is_mounted_automatically, visible_mount_at
 
 pytestmark = pytest.mark.check
@@ -45,11 +45,10 @@ pytestmark = pytest.mark.check
 CLEAR_FLAG_OPTION = "--clear-needs-check-flag"
 BY_UUID = "/dev/disk/by-id/md-uuid-"
 REPLACE = {
-    "zfs": "zpool status -x  # replace the disk that it reports: zpool replace {} OLD NEW",
-    "btrfs": "btrfs filesystem show  # replace the missing disk: btrfs replace start DEVID "
-    "/dev/NEW PATH",
-    "lvm": "lvs -a -o +devices,lv_health_status  # after adding a disk to the volume group: "
-    "lvconvert --repair {}",
+    "zfs": "zpool status -x  # replace the disk that it reports in {}; see zpool-replace(8)",
+    "btrfs": "btrfs filesystem show  # replace the missing disk; see btrfs-replace(8)",
+    "lvm": "lvs -a -o +devices,lv_health_status  # add a disk to the volume group, and repair {}; "
+    "see lvmraid(7)",
 }
 KEYS = "zfs-load-key"
 CACHE, NO_CACHE = "/etc/zfs/zpool.cache", "cachefile=none"
@@ -83,10 +82,9 @@ def test_arrays_are_whole(host: str, host_boot_facts: BootFactsByHost) -> None:
         not wrong,
         "degraded but still working: " * works + "; ".join(wrong),
         fix=join_fixes(
-            f"mdadm --detail /dev/{it.name}  # replace the disk, then: "
-            f"mdadm --add /dev/{it.name} /dev/DISK"
-            for it in arrays
-            if not it.whole
+            f"mdadm --detail /dev/{array.name}  # replace the disk, and add it to the array"
+            for array in arrays
+            if not array.whole
         ),
         harms=("cold-start",) if works else None,
     )
@@ -177,8 +175,7 @@ def test_arrays_are_declared(host: str, host_boot_facts: BootFactsByHost) -> Non
     boot.expect(
         not wrong,
         "; ".join(wrong),
-        fix="update mdadm.conf with the output of mdadm --detail --scan, then: "
-        f"{rebuild_initrd_command(boot.facts)}",
+        fix="mdadm --detail --scan # put these ARRAY lines in mdadm.conf, and rebuild the initrd",
     )
 
 
@@ -200,8 +197,7 @@ def test_thin_pools_start_after_an_unclean_stop(
         f"thin pools may stay inactive after a power cut, because {CLEAR_FLAG_OPTION} is missing "
         "in " + "; ".join(f"{line.where}: {line.text}" for line in wrong),
         lines=wrong,
-        fix=f'add "{CLEAR_FLAG_OPTION}" to that line, or remove the line, then: '
-        f"{rebuild_initrd_command(boot.facts)}",
+        fix=f'add "{CLEAR_FLAG_OPTION}" to that line, or remove the line; then rebuild the initrd',
     )
 
 
@@ -237,8 +233,9 @@ def test_no_encrypted_dataset_waits_for_a_person(
             for item in wrong
         ),
         evidence=facts.encrypted_datasets.source,
-        fix="add a unit that runs zfs load-key -a, and use a key file that does not depend on the "
-        f"NAS or a guest: zfs set keylocation=file:///PATH {join(it.name for it in wrong)}",
+        fix=f"point the keylocation of {', '.join(dataset.name for dataset in wrong)} to a file "
+        "that does not depend on the NAS or a guest, and load the key at boot; see "
+        "zfs-load-key(8)",
     )
     closed = [item for item in datasets if item.key_exists and _stays_locked_at_boot(item, facts)]
     expect(
@@ -247,9 +244,8 @@ def test_no_encrypted_dataset_waits_for_a_person(
             f"nothing loads the key of {item.name} at boot, so it stays locked" for item in closed
         ),
         evidence=(facts.encrypted_datasets.source, facts.units.source, facts.boot_commands.source),
-        fix=add_drop_in_command(
-            "zfs-mount.service", "load-keys", "[Service]", "ExecStartPre=-/sbin/zfs load-key -a"
-        ),
+        fix="add a unit that loads the key after zfs-import.target and before "
+        "zfs-mount.service, or let zfs-mount-generator(8) create one",
     )
     if fetched:
         description = ", ".join(f"{item.name} from {item.key}" for item in fetched)
@@ -312,7 +308,7 @@ def test_zfs_pools_are_imported_at_boot(host: str, host_boot_facts: BootFactsByH
         f"{mounted[0]} will not be mounted at boot because a unit is not enabled: "
         f"{', '.join(lacking)}",
         evidence=(facts.unit_file_states.source, facts.mounted.source),
-        fix="systemctl enable zfs-import-cache.service zfs-mount.service zfs-import.target",
+        fix="zfs-import-cache.service, zfs-mount.service and zfs-import.target must be enabled",
     )
     _expect_pools_imported(host, facts, {source.partition("/")[0] for source in mounted})
 
@@ -344,27 +340,26 @@ def _expect_pools_imported(host: str, facts: HostBootFacts, mounted: set[str]) -
                 f"{act.file} imports a ZFS pool at boot; cannot tell whether that pool "
                 f"is {', '.join(missing)}"
             )
-    fixes = [f"zpool set cachefile={CACHE} {quote(it)}" for it in missing if it in uncached]
+    steps = [
+        f"pool {pool} needs the property cachefile={CACHE}" for pool in missing if pool in uncached
+    ]
+    if not by_cache:
+        steps.append(f"{ZFS_IMPORT_UNITS[0]} must be enabled")
     expect(
         not missing,
         f"nothing imports ZFS pool {', '.join(missing)} at boot: "
         + (f"it is not in {CACHE}" if by_cache else f"{ZFS_IMPORT_UNITS[0]} is not enabled")
         + f", and {ZFS_IMPORT_UNITS[1]} runs only while the cache is empty" * by_scan,
         evidence=(f"ssh {host}: zpool list, {CACHE}", facts.unit_file_states.source),
-        fix="; ".join([*fixes, *[f"systemctl enable {ZFS_IMPORT_UNITS[0]}"] * (not by_cache)]),
+        fix="; ".join(steps),
     )
     expect(
         not (cleared and left),
         f"unit {cleared} imports a pool with {NO_CACHE}, which empties {CACHE} before "
         f"{ZFS_IMPORT_UNITS[0]} imports {', '.join(left)}",
         evidence=(facts.boot_commands.source, facts.units.source),
-        fix=add_drop_in_command(
-            cleared,
-            "keep-cache",
-            "[Service]",
-            f"ExecStartPre=-/bin/mv {CACHE} {CACHE}.boot",
-            f"ExecStartPost=-/bin/mv {CACHE}.boot {CACHE}",
-        ),
+        fix=f"{cleared} must move {CACHE} aside before its import (ExecStartPre=), and back "
+        "afterwards (ExecStartPost=)",
     )
 
 
@@ -432,7 +427,7 @@ def test_exports_survive_a_reboot(
         not description,
         "; ".join(description),
         evidence=(facts.nfs_exports.source, f"ssh {host}: /etc/exports, /etc/exports.d"),
-        fix="put the intended exports in /etc/exports, then: exportfs -ra",
+        fix="exportfs -v # put the intended exports in /etc/exports, and reload the NFS server",
         touches=tuple(
             name
             for name, item in mounts

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 import pytest
 
@@ -38,19 +38,23 @@ from blackstart.helpers.boot import (
     VOLATILE_DIRECTORIES,
     config_error_fix,
     create_path_at_boot_fix,
+    disable_units,
     expect_no_ordering_cycle,
     find_script_with_computed_argument,
     is_created_at_boot,
     is_unit_started_by_boot_script,
+    make_executable,
     paths_missing_at_boot,
+    start_at_boot_fix,
     units_ordered_before,
+    unmask_units,
     unreadable_crontab_cause,
 )
 from blackstart.helpers.docker import declared_compose_projects
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
     NEEDS_ROOT_REASON,
-    append_lines_command,
+    Fix,
     edit_file_command,
     join_fixes,
     needs_root_cause,
@@ -125,21 +129,18 @@ def _format_name_list(names: list[str]) -> str:
 
 
 def _failed_unit_fix(name: str, facts: HostBootFacts) -> str:
-    """Return the commands that clear a failed unit.
-
-    Scopes and missing or masked units cannot be restarted, so they get ``reset-failed``.
-    """
+    """Return advice for a failed unit. Scopes and missing or masked units cannot be restarted."""
     unit = next((it for it in facts.units.value or () if it.name == name), None)
     over = unit is not None and (
         unit.load in ("not-found", "masked") or unit.enabled == "transient"
     )
-    verb = "reset-failed" if over or name.endswith(".scope") else "restart"
+    step = "reset its failed state" if over or name.endswith(".scope") else "restart it"
     has_docker = any(
         (it.name, it.active) == ("docker.service", "active") for it in facts.units.value or ()
     )
-    flushes = name in FIREWALL_UNITS and has_docker and not over
-    docker = "; that can delete Docker's rules, so also: systemctl restart docker" * flushes
-    note = f"fix the cause, then: systemctl {verb} {quote_units(name)}{docker}"
+    note = f"fix the cause, then {step}"
+    if name in FIREWALL_UNITS and has_docker and not over:
+        note += "; that can delete Docker's rules, so restart Docker too"
     return with_shell_comment(f"journalctl -b -u {shlex.quote(name)}", note)
 
 
@@ -234,36 +235,15 @@ def _starts_at_boot(
     return _is_wanted_at_boot(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
 
 
-def _enable_unit_fixes(
-    wrong: list[LoadedSystemdUnit], late: list[LoadedSystemdUnit]
-) -> Iterator[str]:
-    """Yield the fixes that make these units start at boot.
-
-    ``late`` are units that are enabled only for a target that the boot does not reach.
-    """
-    gone = [unit.name for unit in wrong if unit.load == "not-found"]
-    if gone:
-        yield with_shell_comment(
-            f"systemctl status {quote_units(*gone)}",
+def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
+    if unit.load == "not-found":
+        return Fix.advice(
             "restore the unit file, or stop the service if it is not needed",
+            f"systemctl status {quote_units(unit.name)}",
         )
-    enabled, wanted = [], [unit.name for unit in late]
-    for unit in (it for it in wrong if it.name not in gone):
-        if _lacks_install_section(unit):
-            install = ("[Install]", "WantedBy=multi-user.target")
-            append = append_lines_command(unit.source or unit.file, *install)
-            yield f"{append} && {DAEMON_RELOAD_COMMAND}"
-        elif unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
-            yield f"cp {shlex.quote(unit.file)} /etc/systemd/system/"
-        # A linked unit may lack the [Install] that `enable` needs. A quadlet cannot be enabled.
-        if unit.enabled in ("enabled-runtime", "linked", "linked-runtime"):
-            wanted.append(unit.name)
-        elif QUADLETS not in unit.source:
-            enabled.append(unit.name)
-    if enabled:
-        yield f"systemctl enable {quote_units(*enabled)}"
-    if wanted:
-        yield f"systemctl add-wants multi-user.target {quote_units(*wanted)}"
+    if QUADLETS in unit.source:
+        return Fix.advice(f"add WantedBy=multi-user.target under [Install] in {unit.source}")
+    return start_at_boot_fix(unit, facts)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -315,7 +295,7 @@ def test_what_runs_is_enabled(host: str, host_boot_facts: BootFactsByHost) -> No
         "running now, but will not start at boot: "
         f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_enabled_units.source),
-        fix=join_fixes(_enable_unit_fixes(wrong, late)),
+        fix=join_fixes(_enable_unit_fix(unit, facts) for unit in (*wrong, *late)),
         items=(unit.name for unit in (*wrong, *late)),
     )
     expect_no_ordering_cycle(facts, ".service", ".socket", ".timer", ".path")
@@ -392,7 +372,7 @@ def test_no_needed_unit_is_masked(
         not wrong,
         f"essential services are masked and will not start at boot: {_format_name_list(wrong)}",
         evidence=facts.unit_file_states.source,
-        fix=f"systemctl unmask {quote_units(*wrong)}",
+        fix=unmask_units(*wrong),
         items=wrong,
     )
 
@@ -410,19 +390,22 @@ def test_no_unit_file_waits_for_a_reload(host: str, host_boot_facts: BootFactsBy
         f"the unit file of {_format_name_list(stale)} changed on disk without a reload, "
         "so a reboot would apply "
         "untested changes",
-        fix=with_shell_comment(
-            DAEMON_RELOAD_COMMAND, "then restart the changed services and check that they work"
+        fix=Fix.advice(
+            "then restart the changed services and check that they work", DAEMON_RELOAD_COMMAND
         ),
         items=stale,
     )
 
 
-def _condition_fix(unit: str, file: str, setting: str) -> str:
+def _condition_fix(unit: str, file: str, setting: str, facts: HostBootFacts) -> str:
     """Return the fix for an unsatisfied setting. A package's unit file is not for editing."""
     key, _, path = setting.partition("=")
     if key == "ExecStart":
-        return with_shell_comment(
-            f"chmod +x {shlex.quote(path)}", "if the file is missing, restore it first"
+        needs = facts.missing_service_dependencies.value or ()
+        if any(need.kind == "mode" and need.name == path for need in needs):
+            return make_executable(path)
+        return Fix.advice(
+            "restore the program, as an executable file", f"ls -lL {shlex.quote(path)}"
         )
     note = f"{'remove' if '=!' in setting else 'restore'} the file of {setting}"
     if file.startswith(CUSTOM_UNIT_DIRECTORIES):
@@ -463,7 +446,7 @@ def test_conditions_of_units_hold(host: str, host_boot_facts: BootFactsByHost) -
             for item in wrong
         ),
         evidence=tuple(f"ssh {host}: {item.file}" for item in wrong),
-        fix=join_fixes(_condition_fix(item.unit, item.file, item.text) for item in wrong),
+        fix=join_fixes(_condition_fix(item.unit, item.file, item.text, facts) for item in wrong),
         items=(item.unit for item in wrong),
     )
     missing = [
@@ -617,7 +600,7 @@ def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsBy
             for name, port, other in wrong
         ),
         evidence=(facts.unit_file_states.source, facts.units.source, facts.wildcard_ports.source),
-        fix=f"systemctl disable {quote_units(*(name for name, _, _ in wrong))}",
+        fix=disable_units(*(name for name, _, _ in wrong)),
         items=(name for name, _, _ in wrong),
     )
     expect(

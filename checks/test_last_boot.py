@@ -8,22 +8,14 @@ from __future__ import annotations
 import pytest
 
 from blackstart.checking import BootFactsByHost, HostBootView
-from blackstart.helpers.findings import append_lines_command
-from blackstart.helpers.storage import visible_mount_at
+from blackstart.helpers.boot import persist_journal
+from blackstart.helpers.storage import is_in_memory, non_root_mount_containing, visible_mount_at
 
 pytestmark = pytest.mark.check
 
 SHOWN = 2
-PERSIST_JOURNAL_FIX = (
-    "mkdir -p /etc/systemd/journald.conf.d && "
-    + append_lines_command(
-        "/etc/systemd/journald.conf.d/50-keep.conf", "[Journal]", "Storage=persistent"
-    )
-    + " && systemctl restart systemd-journald && journalctl --flush"
-)
-"""The fix for a volatile journal. Its file name sorts after Raspberry Pi OS's own drop-in."""
-TMPFS_LOG_FIX = (
-    "/var/log is on tmpfs: mount a disk there, or add this check to not_applicable in the inventory"
+VOLATILE_LOG_ADVICE = (
+    "/var/log needs a writable disk; without one, add this check to not_applicable in the inventory"
 )
 
 
@@ -65,11 +57,13 @@ def test_last_boot_ended_in_order(machine: str, host_boot_facts: BootFactsByHost
         fix="journalctl -b -1 -e  # check RAID arrays and file systems; a clean shutdown clears "
         "this finding",
     )
-    log = visible_mount_at(boot.facts.mounted.value or (), "/var/log")
+    mounted = boot.facts.mounted.value or ()
+    log = non_root_mount_containing(mounted, "/var/log") or visible_mount_at(mounted, "/")
+    is_volatile = log is not None and (is_in_memory(log) or "ro" in log.options)
     boot.expect(
         end != "nothing kept",
         "the journal is not persistent, so after a reboot it will not show how this boot ended",
-        fix=TMPFS_LOG_FIX if log is not None and log.fstype == "tmpfs" else PERSIST_JOURNAL_FIX,
+        fix=VOLATILE_LOG_ADVICE if is_volatile else persist_journal(),
     )
 
 

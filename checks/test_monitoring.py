@@ -10,7 +10,6 @@ import pytest
 from blackstart.checking import BootFactsByHost, boot_facts, expect, skip_if_container, value_of
 from blackstart.facts import HostBootFacts, Inventory
 from blackstart.helpers.boot import TRUENAS_MIDDLEWARE_UNIT
-from blackstart.helpers.findings import APT_INSTALL_COMMAND, package_install_command
 
 pytestmark = pytest.mark.check
 
@@ -56,13 +55,11 @@ def test_disks_are_watched(machine: str, host_boot_facts: BootFactsByHost) -> No
             ", ".join(f"{device.path} {device.transport}" for device in disks) or "no disk"
         )
         pytest.skip(f"no disk supports SMART ({facts.devices.source}: {description})")
-    how = package_install_command(facts)
     expect(
         _is_any_unit_active(facts, SMARTD),
         f"smartd is not running, so nothing monitors the health of {', '.join(real)}",
         evidence=(facts.units.source, facts.devices.source),
-        fix=f"{how} smartmontools; systemctl enable --now "
-        f"{'smartmontools' if how == APT_INSTALL_COMMAND else 'smartd'}",
+        fix="the package smartmontools must be installed, and its service enabled and started",
     )
 
 
@@ -102,10 +99,10 @@ def test_node_is_measured(
         f"no Prometheus node exporter listens on port {EXPORTER_PORT}"
         + (", although one is installed" if installed else ", although other nodes have one"),
         evidence=(facts.listening_tcp_ports.source, facts.units.source),
-        fix=f"systemctl restart {installed}  # check which port it listens on: ss -ltnp"
+        fix=f"ss -ltnp  # check that {installed} runs, and which port it listens on"
         if installed
-        else "install prometheus-node-exporter, or add this check to not_applicable in the "
-        "inventory",
+        else "add the package prometheus-node-exporter, or add this check to not_applicable in "
+        "the inventory",
     )
 
 
@@ -117,11 +114,10 @@ def test_controller_events_are_told(machine: str, host_boot_facts: BootFactsByHo
         pytest.skip(
             f"the machine has no IPMI BMC: there is no {facts.has_bmc.source.partition(': ')[2]}"
         )
-    how = package_install_command(facts)
-    package = "ipmievd" if how.startswith("dnf") else "ipmitool"
     expect(
         _is_any_unit_active(facts, EVENTS),
         "ipmievd is not running, so hardware events from the BMC are not logged",
         evidence=(facts.units.source, facts.has_bmc.source),
-        fix=f"{how} {package}; systemctl enable --now ipmievd",
+        fix="ipmievd.service must be enabled and started; it is in the package ipmitool (Fedora "
+        "and Red Hat: ipmievd)",
     )

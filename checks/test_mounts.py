@@ -108,8 +108,10 @@ def test_every_entry_is_mounted(
         not wrong,
         f"listed in fstab but not mounted: {', '.join(line.path for line in wrong)}",
         lines=wrong,
-        fix="; ".join(f"mount {quote(line.path)}" for line in wrong)
-        + "  # then find out why it was not mounted: journalctl -b -u '*.mount'",
+        fix=with_shell_comment(
+            "journalctl -b -u '*.mount'",
+            "correct the cause, and stop the services that use the directory before you mount it",
+        ),
         touches=_inventory_mount_names(inventory, host, wrong),
         items=(line.path for line in wrong),
     )
@@ -529,8 +531,8 @@ def test_nfs_mounts_use_version_4(
         not problems,
         f"{', '.join(problems)}: file locks may be lost when the server reboots",
         lines=lines,
-        fix="enable NFS 4 on the server"
-        + f", {', '.join(edits)}, then: systemctl daemon-reload" * bool(edits)
+        fix="turn on NFS 4 on the server"
+        + (f", {', '.join(edits)}, then: systemctl daemon-reload" if edits else "")
         + "; the next mount tries version 4 first. If version 3 is intended, add this check to "
         "not_applicable in the inventory",
         touches=tuple(name for name, it in mounts if it.host == host and it.path in (*old, *pins)),

@@ -52,7 +52,8 @@ def test_storage_answers_its_clients(
         not unresponsive,
         f"mounts from {machine} do not respond: {', '.join(unresponsive)}",
         evidence=tuple(f"ssh {host}: /proc/self/mounts" for host in dict.fromkeys(served)),
-        fix=f"check that {machine} is on and exports the share; then on the client: mount -a",
+        fix=f"check that {machine} is on and exports the share; if the client does not recover, "
+        "remount the share there",
         touches=tuple(dict.fromkeys(served)),
     )
     if unsure:

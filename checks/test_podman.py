@@ -5,11 +5,14 @@ Reads ``podman inspect`` (as each user), tmpfiles.d and /var/lib/systemd/linger.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import pytest
 
 from blackstart.checking import BootFactsByHost, HostBootView
 from blackstart.facts import PodmanContainer
-from blackstart.helpers.findings import join_fixes
+from blackstart.helpers.boot import enable_linger, enable_units
+from blackstart.helpers.findings import Fix, join_fixes
 
 pytestmark = pytest.mark.check
 
@@ -18,16 +21,20 @@ def _starts_at_boot(item: PodmanContainer) -> bool:
     return item.lingers and (bool(item.by) or item.restart_policy in item.started_again)
 
 
-def _autostart_fix(item: PodmanContainer) -> str:
-    """Return the commands that make this container start at boot."""
-    commands = [] if item.lingers else [f"loginctl enable-linger {item.owner}"]
-    if not item.by:
-        who, whose = ("", "") if item.owner == 0 else (f"as user {item.owner}: ", " --user")
-        if item.restart_policy != "always":
-            commands += [f"{who}podman update --restart=always {item.name}  # since Podman 5.1"]
-        if "always" not in item.started_again:
-            commands += [f"{who}systemctl{whose} enable podman-restart.service"]
-    return join_fixes(commands)
+def _autostart_fixes(container: PodmanContainer) -> Iterator[Fix]:
+    """Yield the fixes that make this container start at boot."""
+    if not container.lingers:
+        yield enable_linger(str(container.owner))
+    if container.by or container.restart_policy in container.started_again:
+        return
+    if container.restart_policy != "always":
+        yield Fix.advice(f"give {container.name} the restart policy always, or a quadlet")
+    if "always" in container.started_again:
+        return
+    if container.owner == 0:
+        yield enable_units("podman-restart.service")
+    else:
+        yield Fix.advice(f"user {container.owner} must enable the user unit podman-restart.service")
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -59,7 +66,7 @@ def test_podman_starts_its_containers(host: str, host_boot_facts: BootFactsByHos
             else f"{item.name} will not start at boot: its user {item.owner} has lingering off"
             for item in wrong
         ),
-        fix=join_fixes(map(_autostart_fix, wrong)),
+        fix=join_fixes(fix for container in wrong for fix in _autostart_fixes(container)),
         items=(item.name for item in wrong),
     )
     stuck = [item for item in found if item.surviving_state]

@@ -5,8 +5,6 @@ Reads /etc/selinux/config and the SELinux labels of the services' programs.
 
 from __future__ import annotations
 
-import shlex
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, value_of
@@ -31,11 +29,6 @@ def _was_started_under_enforcing(program: SelinuxProgram, unit: LoadedSystemdUni
         and unit.active == "active"
         and program.enforced_s <= unit.since_s
     )
-
-
-def _relabel_command(path: str) -> str:
-    """Return the command that gives a program, or its link target, a label that systemd may run."""
-    return f"chcon -t bin_t {shlex.quote(path)}"
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
@@ -67,6 +60,6 @@ def test_selinux_lets_units_start(host: str, host_boot_facts: BootFactsByHost) -
             f"{it.unit} would not start: {it.path} has the SELinux label {it.label}" for it in wrong
         ),
         evidence=facts.selinux_labels.source,
-        fix="install the program in /usr/local/bin, or, as a fix until the next relabelling: "
-        + "; ".join(dict.fromkeys(_relabel_command(it.path) for it in wrong)),
+        fix="copy the program to /usr/local/bin and use that path in the unit, or give it the "
+        "SELinux type bin_t; see semanage-fcontext(8)",
     )

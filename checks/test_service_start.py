@@ -18,10 +18,16 @@ from blackstart.facts import (
     LoadedSystemdUnit,
     MissingServiceDependency,
 )
-from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, config_files_changed_since_start
+from blackstart.helpers.boot import (
+    CUSTOM_UNIT_DIRECTORIES,
+    config_files_changed_since_start,
+    make_executable,
+    unmask_units,
+)
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
     NEEDS_ROOT_REASON,
+    Fix,
     edit_file_command,
     join_fixes,
     needs_root_cause,
@@ -36,6 +42,7 @@ PROBLEMS = {
     "group": "its group {name} does not exist",
     "account": "it runs as user id {name}, whose account was removed",
     "program": "{name} ({detail}) is missing or not executable",
+    "mode": "{name} ({detail}) is not executable",
     "interpreter": "the interpreter {name!r} of {detail} is missing",
     "library": "{detail} needs the library {name}, which is missing",
     "module": "{detail} needs the Python module {name}, which is missing",
@@ -46,14 +53,12 @@ PROBLEMS = {
     "job": "it started the server {name} at the last boot, and no crontab has an @reboot line now",
 }
 SHOW_UNIT = "systemctl cat {unit}"
-FIXES = {
-    "user": (
-        "useradd --system --no-user-group --shell /usr/sbin/nologin --uid {uid} {quoted}",
-        "",
-    ),
-    "group": ("groupadd --system --gid {gid} {quoted}", ""),
+SHOW_IDS = "systemctl show -p UID -p GID {unit}"
+ADVICE = {
+    "user": (SHOW_IDS, "create the user {name} again, with the id that owns its files"),
+    "group": (SHOW_IDS, "create the group {name} again, with the id that owns its files"),
     "account": ("systemctl status {unit}", "create its account again, with user id {name}"),
-    "program": ("chmod +x {quoted}", "if the file is missing, restore it first"),
+    "program": (SHOW_UNIT, "restore {name} where it can be executed, or correct its name"),
     "interpreter": ("head -n 1 {needed_by}", "install that interpreter, or correct this line"),
     "library": ("ldd {needed_by}", "install {name}, or rebuild the program"),
     "module": (SHOW_UNIT, "install {name} into the Python environment of ExecStart="),
@@ -62,7 +67,7 @@ FIXES = {
     "access": ("namei -l {quoted}", "give the user {detail} access to each of these"),
     "job": ("crontab -l", "restore the @reboot line for {name}, or write a systemd unit for it"),
 }
-"""The command and the instruction for each kind of need."""
+"""The read-only command and the instruction for each kind of need."""
 
 
 def _is_finished_job(unit: LoadedSystemdUnit) -> bool:
@@ -70,23 +75,18 @@ def _is_finished_job(unit: LoadedSystemdUnit) -> bool:
     return unit.sub == "exited" and (not unit.wanted_by or unit.enabled == "masked")
 
 
-def _unmet_need_fix(need: MissingServiceDependency, *, is_running: bool) -> str:
-    """Return the fix. A removed account gets the id under which the service still runs."""
+def _unmet_need_fix(need: MissingServiceDependency) -> str:
+    if need.kind == "mode":
+        return make_executable(need.name)
     if need.kind == "syntax":
         number = need.detail.removeprefix("line ")
         place = FileLocation(file=need.name, line=int(number) if number.isdecimal() else 0)
         return edit_file_command(place, "correct the error")
-    command, note = FIXES[need.kind]
-    if need.kind in ("user", "group") and not is_running:
-        command, note = SHOW_UNIT, "create the {kind} {name} again with the id that owns its files"
-    elif need.kind == "program" and not need.name.startswith("/"):
-        command, note = SHOW_UNIT, "install {name}, or correct its name"
+    command, note = ADVICE[need.kind]
     unit = quote_units(need.unit)
-    process = f"$(systemctl show --value -p MainPID {unit})"
-    ids = {it: f'"$(ps -o {it}:1= -p {process})"' for it in ("uid", "gid")}
-    return with_shell_comment(
-        command.format(unit=unit, quoted=quote(need.name), needed_by=quote(need.detail), **ids),
-        note.format(kind=need.kind, name=need.name, detail=need.detail),
+    return Fix.advice(
+        note.format(name=need.name, detail=need.detail),
+        command.format(unit=unit, quoted=quote(need.name), needed_by=quote(need.detail)),
     )
 
 
@@ -128,7 +128,7 @@ def test_services_have_what_they_need(host: str, host_boot_facts: BootFactsByHos
     boot.expect(
         not unmet,
         "; ".join(map(_describe_unmet_need, unmet)),
-        fix=join_fixes(_unmet_need_fix(it, is_running=it.unit in running) for it in unmet),
+        fix=join_fixes(map(_unmet_need_fix, unmet)),
         items=(it.unit for it in unmet),
     )
     if needs:
@@ -156,9 +156,9 @@ def _describe_rejected_unit(item: InvalidSystemdUnit) -> str:
 
 def _rejected_unit_fix(item: InvalidSystemdUnit, facts: HostBootFacts) -> str:
     if item.reason == "target":
-        return f"systemctl set-default {item.unit}"
+        return Fix.advice(f"the default target should be {item.unit} (set-default in systemctl(1))")
     if item.reason == "masked":
-        return f"systemctl unmask {quote_units(item.culprit)}"
+        return unmask_units(item.culprit)
     if item.reason == "missing":
         note = f"restore {item.culprit}, or remove the dependency on it"
         return with_shell_comment(f"systemctl cat {quote_units(item.unit)}", note)

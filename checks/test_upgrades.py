@@ -64,7 +64,7 @@ def test_due_packages_keep_containers_running(
             f"the pending upgrade to {package} {version} drops the old Docker API version used by "
             f"{names}",
             evidence=facts.docker_upgrades.source,
-            fix=f"update the image of {names} first; until then: apt-mark hold {package}",
+            fix=f"update the image of {names} first; until then, hold the package {package}",
             touches=declared_compose_projects(inventory, host),
         )
     now, due = upgrades.installed.get(CONTAINERD, ""), upgrades.due.get(CONTAINERD, "")
@@ -91,7 +91,7 @@ def test_due_packages_keep_containers_running(
         f"after the pending upgrade to {CONTAINERD} {due}, no container would start under lxc-pve "
         f"{lxc} on {node}",
         evidence=(facts.docker_upgrades.source, host_boot_facts[node].docker_upgrades.source),
-        fix=f"first upgrade {node} to lxc-pve {fixed} and restart {host}; until then: "
-        f"apt-mark hold {CONTAINERD}",
+        fix=f"first upgrade {node} to lxc-pve {fixed} and restart {host}; until then, hold the "
+        f"package {CONTAINERD}",
         touches=declared_compose_projects(inventory, host),
     )

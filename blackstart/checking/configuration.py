@@ -49,7 +49,8 @@ def config_error_fix(unit: str, message: str, facts: HostBootFacts) -> str:
     """
     test, note = firewall_test_command(unit, facts), "correct the error"
     if match := _ONLY_ROOT.fullmatch(message):
-        return f"chown {match[1]} {quote(match[2])}"
+        note = f"give the user {match[1]} read access to that file"
+        return with_shell_comment(f"ls -lL {quote(match[2])}", note)
     if match := next(filter(None, (it.search(message) for it in _PLACES)), None):
         return edit_file_command(
             FileLocation(file=match["file"], line=int(match["line"])), note, then=test

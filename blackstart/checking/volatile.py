@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import posixpath
 import re
-import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import takewhile
@@ -12,7 +11,6 @@ from typing import Literal
 
 from blackstart.checking import value_of
 from blackstart.checking.docker import BOOT_RESTART_POLICIES, ENGINES
-from blackstart.checking.fixes import add_drop_in_command
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts, VolatilePathUse
 from blackstart.model.hosts.docker import DockerContainer
@@ -257,15 +255,10 @@ def create_path_at_boot_fix(path: str, use: VolatilePathUse, unit: str) -> str:
     """Return instructions for creating this path at boot. ``unit`` must be shell-quoted."""
     if use.key in _FILES:
         return f"keep {path} on a disk, or have a unit create it before {unit} starts"
-    if path.startswith("/run/") and use.key not in (*_TESTED, *_OUTPUTS):
-        settings = (
-            f"RuntimeDirectory={path.removeprefix('/run/')}",
-            "RuntimeDirectoryPreserve=yes",
-        )
-        return add_drop_in_command(
-            shlex.split(unit)[0], "runtime-directory", "[Service]", *settings
-        )
-    return f"add the line `d {path} 0755 USER GROUP` to a .conf file in /etc/tmpfiles.d"
+    return (
+        f"add the line 'd {path} 0755 USER GROUP' to a .conf file in /etc/tmpfiles.d, with the "
+        "directory's current mode and owner"
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """Public helpers for fstab, mounts, devices and NAS hosts."""
 
+from blackstart.checking.mount_fixes import invalid_mount_option_fix, required_network_mount_fix
 from blackstart.model.hosts.fstab import (
     FSTAB_SYSTEMD_TARGETS,
     follow_bind_mount,
@@ -45,6 +46,7 @@ __all__ = [
     "fstab_entry_containing",
     "has_block_device_source",
     "has_mount_timeout",
+    "invalid_mount_option_fix",
     "is_automount",
     "is_compatible_fstype",
     "is_container_or_proxmox_data_disk",
@@ -72,6 +74,7 @@ __all__ = [
     "network_mount_options_fix",
     "node_names_and_address",
     "non_root_mount_containing",
+    "required_network_mount_fix",
     "resolve_block_device",
     "units_pulling_in_mount",
     "visible_mount_at",

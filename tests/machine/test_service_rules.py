@@ -90,7 +90,7 @@ NEEDS = {
         "chmod 700 closed",
         ("access", "/var/app/closed"),
     ),
-    "mode": (("ExecStart=/var/app/mode",), "chmod -x mode", ("program", "/var/app/mode")),
+    "mode": (("ExecStart=/var/app/mode",), "chmod -x mode", ("mode", "/var/app/mode")),
     "crlf": (("ExecStart=/var/app/crlf",), "sed -i 's/$/\\r/' crlf", ("interpreter", "/bin/sh?")),
     "wrapped": (
         ("ExecStart=/var/app/wrapped",),

@@ -206,12 +206,14 @@ class FstabLine(FileLocation):
     """One entry of ``/etc/fstab`` (fstab(5)), with octal escapes decoded.
 
     ``spec`` is the source (``UUID=...``, ``10.0.0.1:/export``), without its quotes.
+    ``is_verbatim`` is false if the file omits the options, or reaches ``path`` through a link.
     """
 
     spec: str
     path: str
     fstype: str
     options: tuple[str, ...]
+    is_verbatim: bool = True
 
 
 class CrypttabLine(FileLocation):

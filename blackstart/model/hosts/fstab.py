@@ -198,23 +198,25 @@ def _is_nfs_background_mount(line: FstabLine) -> bool:
 
 
 def network_mount_options_fix(lines: Iterable[FstabLine], facts: HostBootFacts) -> str:
-    """Return the fix for network mounts that would delay a boot or give up too early.
+    """Return advice for network mounts that would delay a boot or give up too early.
 
-    All related checks suggest this same fix, so that applying it never makes another check fail. A
-    container cannot use an automount (/dev/autofs), so there the fix is NFS's ``bg`` option.
+    All related checks give this same advice, so that following it never makes another check fail. A
+    container cannot use an automount (/dev/autofs), so there it names NFS's ``bg`` option.
     """
+    lines = [*lines]
     wanted, besides = "x-systemd.automount", ""
     if facts.container_type.value:
         if any(line.fstype not in NFS_TYPES for line in lines):
             return (
-                "mount the share on this container's node and bind-mount it into the container; on "
-                "Proxmox VE, with a free number N: pct set VMID -mpN DIR,mp=DIR"
+                "the share should be mounted on this container's node, and passed in as a bind "
+                "mount (Proxmox VE: a mount point such as mp0)"
             )
         wanted = "bg"
         if any(option.startswith(BOUND) for line in lines for option in line.options):
             besides = f", remove {BOUND[:-1]}"
+    places = ", ".join(line.where for line in lines) or "/etc/fstab"
     return (
-        f"add _netdev,nofail,{wanted} to its options in /etc/fstab{besides}, then: "
+        f"add _netdev,nofail,{wanted} to its options in {places}{besides}, then: "
         "systemctl daemon-reload"
     )
 

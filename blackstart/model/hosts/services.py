@@ -14,6 +14,7 @@ NeedKind = Literal[
     "group",
     "account",
     "program",
+    "mode",
     "interpreter",
     "library",
     "module",

@@ -26,13 +26,13 @@ EXPORTER = {"listening": "0016", "systemd +": "node_exporter.service running ena
         ("bridge_ports_are_pinned", LOOSE, "pve-network-interface-pinning", "dracut"),
         ("bridge_ports_are_pinned", LOOSE | FEDORA, "rebuild the initrd", "update-initramfs"),
         ("no_network_change_is_staged", {"staged": "staged"}, "web interface", "netplan try"),
-        ("arrays_are_declared", FEDORA | {"links": ""}, "dracut -f", "update-initramfs"),
+        ("arrays_are_declared", FEDORA | {"links": ""}, "rebuild the initrd", "update-initramfs"),
         ("settings_are_written", NAT | DEBIAN, "iptables-persistent", "dnf"),
         ("settings_are_written", NAT | FEDORA, "iptables-services", "apt "),
         ("settings_are_written", NAT | UFW, "before.rules", "iptables-persistent"),
-        ("node_is_measured", EXPORTER, "restart node_exporter.service", "prometheus-"),
+        ("node_is_measured", EXPORTER, "node_exporter.service runs", "prometheus-"),
         ("network_mounts_wait_for_the_network", UNORDERED, "Before=network-online", "enable"),
-        ("pools_have_their_disks", {"pools": "btrfs DEGRADED 0a"}, "btrfs replace", "{"),
+        ("pools_have_their_disks", {"pools": "btrfs DEGRADED 0a"}, "btrfs-replace(8)", "{"),
     ],
 )
 def test_suggested_network_or_storage_fix_names_only_tools_installed_on_the_host(

@@ -22,13 +22,12 @@ def fix(check: str, facts: HostBootFacts) -> str:
 @pytest.mark.parametrize(
     ("compose", "removed", "command"),
     [
-        ("2.29.1", False, "docker compose up -d"),
-        ("1.29.2", False, "docker-compose up -d"),
-        ("", False, "docker update --restart=unless-stopped app"),
+        ("2.29.1", False, "add restart: unless-stopped to the Compose file"),
+        ("", False, "docker update --restart unless-stopped app"),
         ("", True, "instead of --rm"),
     ],
 )
-def test_restart_policy_fix_matches_the_installed_compose_version(
+def test_restart_policy_fix_depends_on_how_the_container_was_created(
     compose: str, command: str, *, removed: bool
 ) -> None:
     record = ["/app", "running", "no", compose and "app", *[None] * 14, compose, removed]
@@ -38,7 +37,7 @@ def test_restart_policy_fix_matches_the_installed_compose_version(
 
 @pytest.mark.parametrize(
     ("file", "words"),
-    [("updates/dkms/zfs", "dkms autoinstall"), ("extra/nvidia/nvidia", "the package with nvidia")],
+    [("updates/dkms/zfs", "have DKMS build"), ("extra/nvidia/nvidia", "the package with nvidia")],
 )
 def test_missing_kernel_module_fix_names_dkms_or_the_package(file: str, words: str) -> None:
     facts = saying("built_modules", f"/lib/modules/6.1/modules.dep:{file}.ko")

@@ -1,4 +1,4 @@
-"""The printed remedy for a mount from the network, applied to fstab: every check of it is quiet.
+"""Following the advice for a network mount that the host needs satisfies every related check.
 
 One that bounds the mount below the boot time of its NAS would turn another check red, and back.
 """
@@ -22,10 +22,10 @@ CHECKS = (
 NAS = {"address": "192.0.2.20", "role": "nas", "boot_budget": "10m"}
 INVENTORY = site(nodes={**document()["nodes"], "nas": NAS})
 MOUNTS = [
-    "192.0.2.20:/e /mnt/e nfs defaults 0 0",
-    "192.0.2.20:/e /mnt/e nfs nofail,x-systemd.mount-timeout=15 0 0",
-    "192.0.2.20:/e /mnt/e nfs4 _netdev,nofail,x-systemd.mount-timeout=15 0 0",
-    "//192.0.2.20/e /mnt/e cifs credentials=/root/.smb,_netdev 0 0",
+    "192.0.2.20:/e /home nfs defaults 0 0",
+    "192.0.2.20:/e /home nfs nofail,x-systemd.mount-timeout=15 0 0",
+    "192.0.2.20:/e /home nfs4 _netdev,nofail,x-systemd.mount-timeout=15 0 0",
+    "//192.0.2.20/e /home cifs credentials=/root/.smb,_netdev 0 0",
 ]
 
 
@@ -79,4 +79,4 @@ def test_network_mount_fix_in_a_container_does_not_use_automount(line: str) -> N
 
 def test_fix_for_an_lxc_network_mount_that_cannot_retry_suggests_a_host_bind_mount() -> None:
     (told, *_) = remedies(in_container(MOUNTS[3]))
-    assert "pct set VMID -mpN" in told
+    assert "bind mount" in told

@@ -13,7 +13,6 @@ from blackstart.checking.fixes import (
     with_shell_comment,
 )
 from blackstart.checking.interfaces import persist_address_fix
-from blackstart.checks.test_fstab import _option_fix
 from blackstart.model.hosts.services import ServiceWithChangedFiles
 from blackstart.verify.verification.fixes import with_sudo
 from tests.support.checks.host_boots import well
@@ -52,15 +51,6 @@ def test_fix_that_appends_to_a_file_adds_a_missing_final_newline_first(paste, tm
     assert file.read_text() == "last\n[Unit]\nA='%s' > b\n"
 
 
-def test_fix_for_a_misspelled_mount_option_edits_only_the_options_field_of_fstab(paste, tmp_path):
-    file = tmp_path / "fstab"
-    file.write_text("# defualts\ndefualts /defualts tmpfs size=1m,defualts 0 0\n")
-    place = {"file": str(file), "line": 2, "fstype": "tmpfs", "options": ("size=1m", "defualts")}
-    output = paste(_option_fix(well().fstab.value[0].model_copy(update=place), "defualts"))
-    assert file.read_text() == "# defualts\ndefualts /defualts tmpfs size=1m,defaults 0 0\n"
-    assert output == "systemctl daemon-reload\n"
-
-
 @pytest.mark.parametrize(
     ("unit", "message", "command"),
     [
@@ -74,7 +64,7 @@ def test_fix_for_a_misspelled_mount_option_edits_only_the_options_field_of_fstab
             f"{EDIT} +10 /etc/nftables.conf && nft -c -f /etc/nftables.conf",
         ),
         ("nginx", 'cannot load "/etc/a.pem": No such file', "grep -rnsF /etc/a.pem /etc"),
-        ("mqtt", "its user mqtt cannot read /etc/k, which only root can read", "chown mqtt /etc/k"),
+        ("mqtt", "its user mqtt cannot read /etc/k, which only root can read", "ls -lL /etc/k"),
         ("mqtt", "its user cannot read /etc/k", "namei -l /etc/k"),
         ("edited", 'invalid value for "size"', f"{EDIT} /etc/edited.conf"),
         ("other", 'invalid value for "size"', "systemctl cat other.service"),

@@ -219,7 +219,7 @@ ILL: list[tuple[str, Drift, str]] = [
         lambda: engine(
             container(address="192.0.2.250"), files=sysctl("net.ipv4.ip_nonlocal_bind=0")
         ),
-        "net.ipv4.ip_nonlocal_bind=1 '' >>/etc/sysctl.d/90-docker.conf",
+        "net.ipv4.ip_nonlocal_bind = 1",
     ),
     # ifupdown is enabled, and something else has the network.
     (

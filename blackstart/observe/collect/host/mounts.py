@@ -99,6 +99,7 @@ def read_fstab(rows: Rows) -> tuple[tuple[FstabLine, ...], tuple[FileLine, ...]]
                 path=path.rstrip("/") or "/",
                 fstype=fstype,
                 options=tuple(_strip_password(option) for option in options.split(",") if option),
+                is_verbatim=len(fields) > 3,
             )
         )
     return tuple(entries), tuple(misread)
@@ -195,10 +196,14 @@ def resolve_fstab_paths(
         top = max((it for it in real if f"{spec}/".startswith(f"{it}/")), key=len, default="")
         return real.get(top, "") + spec.removeprefix(top)
 
-    return tuple(
-        it.model_copy(update={"path": real.get(it.path, it.path), "spec": resolve_links(it.spec)})
-        for it in entries
-    )
+    def resolve_entry(entry: FstabLine) -> FstabLine:
+        path = real.get(entry.path, entry.path)
+        is_verbatim = entry.is_verbatim and path == entry.path
+        return entry.model_copy(
+            update={"path": path, "spec": resolve_links(entry.spec), "is_verbatim": is_verbatim}
+        )
+
+    return tuple(map(resolve_entry, entries))
 
 
 def read_store_paths(lines: Lines) -> Lines:

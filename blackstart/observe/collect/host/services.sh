@@ -113,7 +113,12 @@ paths() {
             esac
         elif [ -e "$file" ]; then
             case $key in
-            Exec*) [ "$own_uid" != 0 ] || [ -x "$file" ] || lacks program "$file" "$key=" ;;
+            Exec*) [ "$own_uid" != 0 ] || [ -x "$file" ] ||
+                # With an execute bit, the cause is not the mode but a noexec mount.
+                case $(stat -L -c %A "$file") in
+                -??-??-??-) lacks mode "$file" "$key=" ;;
+                *) lacks program "$file" "$key=" ;;
+                esac ;;
             WorkingDirectory) [ -n "$made" ] || permitted -x "$file" ;;
             esac
         fi

@@ -164,7 +164,7 @@ def test_only_the_files_of_the_next_kernel_are_verified(tmp_path):
     install(tmp_path, "6.1.0-9-amd64", initrd=PACKED[:999])
     assert judged(tmp_path).verdict == "pass"
     put(tmp_path, "etc/kernel/proxmox-boot-pin", b"6.1.0-9-amd64\n")
-    assert "update-initramfs -u -k 6.1.0-9-amd64" in judged(tmp_path).words
+    assert "rebuild the initrd of kernel 6.1.0-9-amd64" in judged(tmp_path).words
 
 
 @pytest.mark.parametrize("program", ["gzip", "stat"])

@@ -1,0 +1,63 @@
+"""Fixes that edit the options of fstab entries.
+
+An entry is found by its mount point and type, because its line number may have changed by the time
+that the fix is pasted.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from shlex import join
+
+from blackstart.model.hosts.boot import FstabLine
+from blackstart.model.repairs.files import backup_command
+from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fixes import DAEMON_RELOAD_COMMAND, Fix
+
+FSTAB_TYPO = FixKind("fstab-typo", Proof.CASE)
+FSTAB_NOFAIL = FixKind("fstab-nofail", Proof.CASE)
+
+_PLAIN_FIELD = re.compile(r"[\w./-]+", re.ASCII)
+_BEFORE_OPTION = r"^(\s*(\S+\s+){3}(\S*,)?)"
+_RESTRICTING_OPTIONS = ("noauto", "noexec")
+"""Options that would stop services if the typing error was meant to be another word."""
+
+
+def is_editable(entry: FstabLine, fstab: Iterable[FstabLine]) -> bool:
+    """Return whether a pattern can select this entry, and no other."""
+    is_unique = sum(other.path == entry.path for other in fstab) == 1
+    is_plain = _PLAIN_FIELD.fullmatch(entry.path + entry.fstype) is not None
+    return entry.is_verbatim and is_unique and is_plain and "#" not in entry.spec
+
+
+def _sed_address(entry: FstabLine) -> str:
+    path, fstype = (field.replace(".", r"\.") for field in (entry.path.rstrip("/"), entry.fstype))
+    return rf"\%^\s*[^#[:space:]]+\s+{path}/*\s+{fstype}\s%"
+
+
+def _edit(kind: FixKind, file: str, scripts: Iterable[str]) -> Fix:
+    sed = join(["sed", "-Ei", "--follow-symlinks", ";".join(scripts), file])
+    return kind.fix(backup_command(file), sed, DAEMON_RELOAD_COMMAND)
+
+
+def correct_option(entry: FstabLine, typo: str, option: str, fstab: Iterable[FstabLine]) -> Fix:
+    """Return the fix that replaces a misspelled option, or advice if the entry is unusual."""
+    is_word = re.fullmatch(r"[\w-]+", typo, re.ASCII) is not None
+    if not (is_word and is_editable(entry, fstab)) or option in _RESTRICTING_OPTIONS:
+        return Fix.advice(f"the option {typo!r} in {entry.where} should probably be {option}")
+    script = rf"{_sed_address(entry)}s/{_BEFORE_OPTION}{typo}(,|\s|$)/\1{option}\4/"
+    return _edit(FSTAB_TYPO, entry.file, [script])
+
+
+def add_nofail(entries: Sequence[FstabLine]) -> Fix:
+    """Return the fix that lets the boot continue without these editable network mounts.
+
+    The boot then no longer waits for them, so the caller must know that no service relies on that.
+    """
+    scripts = []
+    for entry in entries:
+        options = "nofail" if "_netdev" in entry.options else "_netdev,nofail"
+        append = rf"/{_BEFORE_OPTION}nofail\b/!s/\S+/&,{options}/4"
+        scripts.append(f"{_sed_address(entry)}{{{append}}}")
+    return _edit(FSTAB_NOFAIL, entries[0].file, scripts)

@@ -1,0 +1,73 @@
+"""The fixes for fstab edit only their own entry, and become advice on unusual hosts."""
+
+import subprocess
+
+import pytest
+
+from blackstart.checking.mount_fixes import invalid_mount_option_fix, required_network_mount_fix
+from blackstart.model.results.fixes import is_repair
+from tests.support.checks.look_files import _host
+
+SHARE = "192.0.2.20:/e /mnt/a.b nfs defaults 0 0"
+
+
+def host(fstab, units="cron.service running enabled After=remote-fs.target"):
+    return _host({"file /etc/fstab": fstab, "systemd": units})
+
+
+def edit_twice(fix, text, directory):
+    """Run the editing command of a fix on a symbolic link to a file with this text."""
+    target = directory / "target"
+    target.write_text(text)
+    (directory / "fstab").symlink_to(target)
+    _backup, edit, _reload = fix.data.commands
+    command = edit.text.removesuffix("/etc/fstab") + "fstab"
+    for _ in range(2):
+        subprocess.run(["sh", "-c", command], cwd=directory, check=True)
+    return target.read_text()
+
+
+def test_typo_is_corrected_only_in_the_options_of_its_entry(tmp_path):
+    entry = "defualts /defualts tmpfs size=1m,defualts 0 0"
+    others = f"#{entry}\n# {entry}\ntmpfs /other tmpfs defualts\n"
+    facts = host(entry)
+    fix = invalid_mount_option_fix(facts.fstab.value[0], "defualts", facts)
+    expected = others + "defualts /defualts tmpfs size=1m,defaults 0 0"
+    assert edit_twice(fix, others + entry, tmp_path) == expected
+
+
+def test_typo_is_not_turned_into_an_option_that_disables_the_mount():
+    facts = host("/dev/sdb1 /data ext4 nauto 0 0")
+    assert not is_repair(invalid_mount_option_fix(facts.fstab.value[0], "nauto", facts))
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [SHARE, "\t[2001:db8::1]:/nofail\t/mnt/a.b/\tnfs\tro,defaults", f"{SHARE} # not nofail"],
+)
+def test_nofail_is_added_once_and_only_to_its_entry(entry, tmp_path):
+    others = f"#{SHARE}\nnas:/e /mnt/a-b nfs ro\nnas:/e /mnt/a.b2 nfs ro\n/mnt/a.b /b none bind\n"
+    facts = host(entry)
+    fix = required_network_mount_fix(facts.fstab.value, facts)
+    expected = others + entry.replace("defaults", "defaults,_netdev,nofail")
+    assert edit_twice(fix, others + entry, tmp_path) == expected
+
+
+@pytest.mark.parametrize(
+    "fstab",
+    [
+        "nas:/e /mnt/e nfs",
+        "nas:/e /home nfs defaults",
+        r"nas:/e /mnt/a\040b nfs defaults",
+        f"{SHARE}\n{SHARE}",
+        f"{SHARE}\n/mnt/a.b/www /var/www none bind",
+    ],
+)
+def test_unusual_share_gets_advice(fstab):
+    facts = host(fstab)
+    assert not is_repair(required_network_mount_fix(facts.fstab.value[:1], facts))
+
+
+def test_share_for_which_a_service_waits_gets_advice():
+    facts = host(SHARE, "libvirtd.service running enabled After=remote-fs.target")
+    assert not is_repair(required_network_mount_fix(facts.fstab.value, facts))
