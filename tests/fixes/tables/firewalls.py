@@ -59,13 +59,17 @@ FIREWALLD = Group(
             kinds=[firewalld.MASQUERADE],
             breaks="firewall-cmd --add-masquerade",
             finding=Loss("masquerade"),
-            request="nsenter --net=/run/netns/lab busybox wget -T2 -O- 192.0.2.1/hosts",
+            request="nsenter --net=/run/netns/lab curl -fsm2 192.0.2.1/hosts",
         ),
     ],
 )
 
 ADVICE = Group(
     name="network-advice",
+    client_setup="""
+        dnsmasq --no-resolv --address=/#/203.0.113.80 --no-ping \\
+            --dhcp-range=192.0.2.10,192.0.2.10 --dhcp-option=6,192.0.2.9
+    """,
     setup=SECOND_NIC + "    systemctl enable nftables; serve web 8080",
     cases=[
         Case(
@@ -111,6 +115,13 @@ ADVICE = Group(
             advice="accept_ra = 2",
             breaks="sysctl net.ipv6.conf.eth0.accept_ra=2 net.ipv6.conf.all.forwarding=1",
             finding=Loss("ipv6.conf.all.forwarding"),
+        ),
+        Case(
+            name="resolver-of-dhclient",
+            advice="which dhclient reads only when it starts",
+            setup="sed -i 's/static/dhcp/; /address/d; /gateway/d' /etc/network/interfaces",
+            breaks="echo nameserver 192.0.2.1 >/etc/resolv.conf",
+            finding=Loss("host/names"),
         ),
         Case(
             name="alias-without-auto",

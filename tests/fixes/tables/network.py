@@ -25,7 +25,8 @@ PROFILES = """
     profile 'Wired 1' type ethernet ifname eth0 ip4 192.0.2.10/24 gw4 192.0.2.1 \\
         ipv4.dns 192.0.2.1 ipv6.method disabled
     profile lab type ethernet ifname eth1 ip4 198.51.100.10/24 ip6 2001:db8:1::10/64 mtu 1400
-    profile guests type bridge ifname br1 stp no ip4 10.1.0.1/24 ipv6.method disabled
+    profile guests type macvlan ifname guests dev eth0 mode bridge ip4 10.1.0.1/24 \\
+        ipv6.method disabled
     systemctl enable NetworkManager
     serve web 8080
 """
@@ -55,7 +56,7 @@ NETWORK_MANAGER = Group(
             kinds=[network.AUTOCONNECT],
             breaks="nmcli connection modify guests autoconnect no",
             finding=Check("interface_that_is_up_comes_up_again"),
-            request="ssh home busybox wget -T2 -O- 10.1.0.1:8080",
+            request="ssh home curl -fsm2 10.1.0.1:8080",
         ),
         Case(
             name="masked-wait-online",
@@ -84,16 +85,18 @@ NETWORK_MANAGER = Group(
         ),
         Case(
             name="lost-backup-default-route",
-            kinds=[network.RESTORE_ROUTE],
+            kinds=[network.RESTORE_ROUTE, network.RESTORE_RULE],
             breaks="""
                 ip route add default via 198.51.100.1 metric 200
                 ip route add 203.0.113.0/28 via 198.51.100.2
+                ip route add 198.51.100.0/24 dev eth1 table 7
+                ip rule add priority 70 from 198.51.100.0/25 table 7
             """,
             finding=Loss("route default via 198.51.100.1 on"),
             request="""
                 ssh home ip route | grep 'default via 198.51.100.1 .*metric 200'
                 ssh home ip route get 203.0.113.99 | grep 'via 192.0.2.1 '
-                ssh home busybox wget -T2 -O- 203.0.113.1/hosts
+                ssh home curl -fsm2 203.0.113.1/hosts
             """,
         ),
         Case(
@@ -178,7 +181,7 @@ HOTPLUG = Group(
                 printf '%s\\n' [Service] 'ExecStart=ifup eth0' >hotplug.service
                 systemctl enable hotplug.timer
                 sed -i '$a EXCLUDE_INTERFACES=eth0' /etc/default/networking
-                printf '%s\\n' '#!/bin/sh -e' 'busybox wget -T1 -O/dev/null 192.0.2.1/hosts' \\
+                printf '%s\\n' '#!/bin/sh -e' 'curl -fsm1 192.0.2.1/hosts' \\
                     'mount -t tmpfs "$1" "$2"' >/sbin/mount.nfs
                 chmod +x /sbin/mount.nfs
                 echo '192.0.2.1:/media /mnt nfs nofail 0 0' >>/etc/fstab

@@ -67,10 +67,14 @@ def accept_replaced_routes(host: ConnectivityBeforeAfter) -> None:
             (host.old.paths[peer], host.new.paths[peer]) for peer in peers if peer in host.new.paths
         ]
         results = {now.works for _, now in paths} - {None}
-        if paths and (results == {True} or all(was.next_hop == now.next_hop for was, now in paths)):
+        is_routed = bool(paths) and all(now.interface for _, now in paths)
+        if is_routed and (
+            results == {True} or all(was.next_hop == now.next_hop for was, now in paths)
+        ):
             comparison.lost.remove(problem)
             text = f"{problem.text}, but its traffic now goes {paths[0][1].next_hop}"
-            comparison.warnings.append(problem.model_copy(update={"text": text}))
+            fix = "if you still need that route, add it to the network configuration"
+            comparison.warnings.append(problem.model_copy(update={"text": text, "fix": fix}))
             host.causes[f"{paths[0][0].next_hop} {paths[0][1].next_hop}"] = problem.key
 
 

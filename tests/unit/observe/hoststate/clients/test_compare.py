@@ -195,6 +195,18 @@ def test_resolver_of_a_vpn_is_lost_while_the_internet_works(
     assert bool(changes.lost) is (is_private and is_online)
 
 
+def test_lost_default_route_is_not_replaced_by_a_neighbour_that_still_answers():
+    def read(routes, interface):
+        paths = {
+            "2001:db8::1": {"address": "2001:db8::1", "interface": interface},
+            ROUTER: {"address": ROUTER, "interface": "eth0", "works": True},
+        }
+        return state(**site({"paths": paths}), routes=routes)
+
+    (loss,) = compare(read({"default": "eth1"}, "eth1"), read({}, "")).lost
+    assert loss.part == "routes"
+
+
 def test_lost_secondary_address_does_not_hide_a_lost_route():
     addresses = ADDRESSES | {"192.0.2.77/24": AddressInterfaceInfo(name="eth0")}
     before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
