@@ -88,7 +88,7 @@ def with_mount(kind):
     ("before", "twin", "expected"),
     [
         ({}, cron(DEAD), {"unit": "cron.service", "fix": "", "final": False, "pending": False}),
-        ({}, cron(DISABLED), {"fix": Ending("enable --now -- cron.service"), "final": True}),
+        ({}, cron(DISABLED), {"fix": Ending("enable --now cron.service"), "final": True}),
         ({}, cron(LOOPING), {"looping": True, "final": True}),
         ({}, cron(SystemdUnit(active="activating", sub="start")), {"pending": True}),
         (WIKI, {}, {"subject": "a", "unit": ""}),

@@ -22,7 +22,7 @@ def test_missing_qemu_or_ovmf_raises_unproven_with_the_install_command(find, nee
     with pytest.raises(Unproven) as error:
         find(print)
     assert str(error.value) == (
-        f"a twin needs {need}; install it (Debian, Ubuntu: sudo apt install qemu-system-x86 ovmf)"
+        f"a twin needs {need}; on Debian and Ubuntu, install qemu-system-x86 and ovmf"
     )
 
 

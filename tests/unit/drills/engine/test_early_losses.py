@@ -59,7 +59,7 @@ def wait_for_recovery(app, *, next_job_s=3600, others=(), silent=("service/app",
 def test_disabled_unit_is_reported_once_and_its_service_gets_only_the_settle_time():
     waited_s, [(reported_at, text)], _ = wait_for_recovery(DISABLED)
     assert (reported_at, waited_s) == (15, 45)
-    assert f"systemctl enable --now -- {APP}" in text
+    assert f"systemctl enable --now {APP}" in text
 
 
 def test_unrelated_service_keeps_its_budget_and_is_named_alone():

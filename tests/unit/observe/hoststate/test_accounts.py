@@ -20,7 +20,7 @@ ADMIN, NO_ADMIN = {"admins": {"pi": "sudo"}}, {"admins": {}}
 
 
 @table(
-    case("removed", ADMIN, NO_ADMIN, lost(fix="usermod -aG sudo pi", final=True)),
+    case("removed", ADMIN, NO_ADMIN, lost("in the group sudo", final=True)),
     case("backup", ADMIN, NO_ADMIN, warning("no longer in the group sudo"), older=True),
     case("moved to wheel", ADMIN, {"admins": {"pi": "wheel"}}),
 )

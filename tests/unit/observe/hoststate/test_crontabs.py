@@ -1,7 +1,6 @@
 """The files of cron, and the reasons why it skips them."""
 
 import os
-import subprocess
 from types import SimpleNamespace
 
 import pytest
@@ -46,7 +45,9 @@ def write(path, text=JOB, mode=0o644):
 
 def read():
     found = deferred._read({}, FilesystemDeviceIndex({}, []))
-    return state(jobs={name: ScheduledJobFiles(**it) for name, it in found.items()})
+    return state(
+        jobs={name: ScheduledJobFiles(**it, has_advice=True) for name, it in found.items()}
+    )
 
 
 def reasons(problems):
@@ -112,16 +113,15 @@ def test_crontab_line_that_makes_cron_reject_the_whole_file_is_a_regression(etc,
         ("daily/a", 0o755, lambda it: it.rename(it.with_name("a.sh"))),
     ],
 )
-def test_crontab_that_cron_skips_is_reported_and_the_printed_fix_repairs_it(
-    etc, name, mode, damage
-):
+def test_crontab_that_cron_skips_is_reported_with_advice_that_names_it(etc, name, mode, damage):
     write(etc / name, JOB, mode)
     before = read()
     damage(etc / name)
     (loss,) = compare(before, read()).lost
-    subprocess.run(["sh", "-c", loss.fix], check=True)
-    assert [it.obstacles for it in read().jobs.value.values()] == [{}]
-    assert compare(before, read()).lost == ()
+    (job,) = read().jobs.value.values()
+    assert loss.fix in job.obstacles.values()
+    assert str(etc / name) in loss.fix
+    assert loss.fix.data.commands == ()
 
 
 def test_crontab_with_a_wrong_owner_or_a_second_hard_link_is_marked_as_rejected_by_cron(etc):

@@ -84,7 +84,7 @@ def test_fix_for_a_stopped_systemd_user_unit_enables_it_as_that_user():
     (loss,) = compare(before, state(user_units={"media": units()})).lost
     assert loss.fix == (
         "runuser -u media -- bash -c "
-        "'export XDG_RUNTIME_DIR=/run/user/$UID; systemctl --user enable --now -- sync.service'"
+        "'cd; export XDG_RUNTIME_DIR=/run/user/$UID; systemctl --user enable --now sync.service'"
     )
 
 

@@ -172,7 +172,8 @@ def share(**fields):
         ({"error": "stale file handle", "detached": True}, RESTART),
         (
             {"error": "stale file handle"},
-            "docker stop player && umount -l /mnt/nas && mount /mnt/nas && docker start player",
+            "with container player stopped, unmount /mnt/nas (lazily, if it is busy) "
+            "and mount it again",
         ),
         ({"file_system": "ext4", "is_remote": False}, RESTART),
     ],

@@ -38,9 +38,7 @@ def test_automount_at_its_start_limit_is_one_loss_that_names_it(before):
     (loss,) = losses(before, by_name, {})
     assert loss.reason.startswith(f"{AUTOMOUNT} has failed: {MOUNT} reached its start limit")
     assert loss.onset == f"{AUTOMOUNT} gave up after 42 s of the outage"
-    assert loss.problem.fix == (
-        f"systemctl reset-failed -- {AUTOMOUNT} {MOUNT} && systemctl start -- {AUTOMOUNT}"
-    )
+    assert loss.problem.fix.data.command_line == (f"systemctl status -- {MOUNT}")
 
 
 @pytest.mark.parametrize("before", [IDLE, MOUNTED], ids=["idle", "mounted"])

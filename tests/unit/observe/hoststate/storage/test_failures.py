@@ -12,7 +12,6 @@ from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.storage.health import SECTION
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
-from blackstart.verify.verification.fixes import with_sudo
 from tests.support.states.behaviour_states import holding, host, service
 from tests.support.states.file_system_errors import CLEAN, IMAGE, errors, read
 from tests.support.states.host_states import state
@@ -91,32 +90,15 @@ def test_onset_is_the_time_that_the_kernel_recorded(lines):
     assert loss.onset == "/srv/ledger gave up after 31 s of the outage"
 
 
-@pytest.mark.parametrize(
-    ("umount", "e2fsck", "expected"),
-    [
-        (0, 1, ["systemctl", "umount", "e2fsck", "mount", "systemctl"]),
-        (0, 4, ["systemctl", "umount", "e2fsck"]),
-        (32, 0, ["systemctl", "umount"]),
-    ],
-    ids=["repaired", "needs a manual repair", "still in use"],
-)
-@pytest.mark.parametrize("adapt", [str, with_sudo], ids=["root", "sudo"])
-def test_repair_checks_only_an_unmounted_image_and_mounts_only_a_clean_one(
-    umount, e2fsck, expected, adapt
-):
+def test_advice_names_the_image_to_check_and_has_no_command():
     (loss,) = compare(read(CLEAN), read(ABORTED)).losses
-    statuses = {"systemctl": 0, "umount": umount, "e2fsck": e2fsck, "mount": 0}
-    stubs = "".join(f"{name}() {{ echo {name}; return {n}; }}; " for name, n in statuses.items())
-    script = f'sudo() {{ "$@"; }}; {stubs}{adapt(loss.problem.fix)}'
-    result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
-    assert result.stdout.split() == expected
-    assert f"e2fsck -fp '{IMAGE}'" in loss.problem.fix
-    assert with_sudo(loss.problem.fix).count("sudo ") == 5
+    assert f"unmount /srv/ledger, check {IMAGE} with e2fsck" in loss.problem.fix
+    assert loss.problem.fix.data.commands == ()
 
 
 def test_root_file_system_is_repaired_by_a_reboot():
     (loss,) = compare(read(path="/"), read(ABORTED, path="/")).losses
-    assert loss.problem.fix.startswith("systemctl reboot")
+    assert "restart the host" in loss.problem.fix
 
 
 def test_lost_nfs_lock_is_a_warning_about_its_holder():

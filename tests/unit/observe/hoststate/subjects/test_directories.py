@@ -233,10 +233,8 @@ def mounts(kind="nfs", path="/srv", identity="nas:/a"):
 
 
 NFS = volume(files=9, file_system="nfs nas:/a", is_remote=True)
-MOUNT = f"systemctl start /srv && {RESTART}"
-REMOUNT = (
-    "systemctl stop app.service && umount -l /srv && mount /srv && systemctl start app.service"
-)
+MOUNT = "findmnt -T /srv/app  # once /srv is mounted, restart app.service"
+REMOUNT = "with app.service stopped, unmount /srv (lazily, if it is busy) and mount it again"
 STALE = volume(kind="", error="stale file handle")
 SOCKET = volume(kind="socket")
 ROOT_ONLY = {"mounts": {"/": MountedFilesystemState(source="/dev/sda", type="ext4")}}

@@ -217,5 +217,5 @@ def test_port_of_a_dbus_service_is_expected_after_a_boot_only_if_the_service_is_
 
 def test_fix_for_a_closed_port_of_a_systemd_user_unit_suggests_enabling_linger():
     before = port(unit="sync.service") | units({"user@1000.service": unit()})
-    expected = lost("enable-linger USER`", fix="journalctl -n 50 _SYSTEMD_USER_UNIT=sync.service")
+    expected = lost("loginctl(1))", fix="journalctl -n 50 _SYSTEMD_USER_UNIT=sync.service")
     Case(before, NONE, (expected,), {}, rebooted=False).check()

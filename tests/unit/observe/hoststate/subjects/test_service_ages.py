@@ -215,7 +215,7 @@ def test_fix_for_a_unit_that_did_not_start_is_to_enable_its_disabled_parent_unit
     (loss,) = compare(
         state(units=before), state(units=SystemdState(state="running", units={}))
     ).lost
-    assert (loss.fix, loss.final) == ("systemctl enable --now -- db.service", True)
+    assert (loss.fix, loss.final) == ("systemctl enable --now db.service", True)
 
 
 @pytest.mark.parametrize(

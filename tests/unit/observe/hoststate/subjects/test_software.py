@@ -14,6 +14,7 @@ from blackstart.observe.hoststate.subjects.files import FILES
 from blackstart.observe.hoststate.subjects.modules import MODULES
 from blackstart.observe.hoststate.subjects.packages import PACKAGES
 from blackstart.observe.hoststate.subjects.system import SYSTEM
+from tests.support.common.matchers import Ending
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, case, lost, note, parse, table
 
@@ -57,9 +58,7 @@ def device(driver, alias="usb:a"):
     return {"modules": KernelModules(devices={alias: driver})}
 
 
-MISSING = lost(
-    "is missing from the running kernel", fix="install the package that provides the module"
-)
+MISSING = lost("is missing from the running kernel", fix=Ending("is missing for this kernel"))
 RENAMED = note("does not have under this name: a")
 
 
@@ -71,13 +70,18 @@ RENAMED = note("does not have under this name: a")
         "not loaded at boot",
         loaded(),
         unloaded(available=("a",), wanted=("a",)),
-        lost(fix="modprobe a"),
+        lost(fix="journalctl -b -u systemd-modules-load.service"),
     ),
     case("same series", loaded(), unloaded(), MISSING),
     case("helper", loaded(helper=True), unloaded()),
     case("new series", loaded(), unloaded("6.2.0-1"), RENAMED),
     case("new series, wanted", loaded(), unloaded("6.2.0-1", wanted=("a",)), MISSING),
-    case("new series, DKMS", loaded(foreign=True), unloaded("6.2.0"), lost(fix="dkms autoinstall")),
+    case(
+        "new series, DKMS",
+        loaded(foreign=True),
+        unloaded("6.2.0"),
+        lost(fix=Ending("needs its headers")),
+    ),
     case("new EL build", loaded("5.14.0-1.1.el9"), unloaded("5.14.0-2.1.el9"), RENAMED),
     case("same EL build", loaded("5.14.0-1.1.el9"), unloaded("5.14.0-1.2.el9"), MISSING),
     case("no modules after the boot", loaded(), unloaded(available=None), MISSING),

@@ -195,7 +195,7 @@ RETIRED = note("retired or are now skipped: a.service")
         stopped(file="disabled"),
         lost(
             "is disabled",
-            fix="systemctl enable --now -- a.service",
+            fix="systemctl enable --now a.service",
             final=True,
             fix_is_preventive=True,
         ),
@@ -204,7 +204,7 @@ RETIRED = note("retired or are now skipped: a.service")
         "masked",
         app(),
         stopped(file="masked"),
-        lost(fix="systemctl unmask -- a.service && systemctl enable --now -- a.service"),
+        lost(fix="systemctl unmask a.service && systemctl enable --now a.service"),
     ),
     case("no [Install]", app(file="static", local=True), units(), lost("no [Install] section")),
     case("local and enabled", app(local=True), stopped(), lost("no longer runs")),
@@ -219,7 +219,7 @@ RETIRED = note("retired or are now skipped: a.service")
         "disabled parent is stopped",
         CHILD,
         stopped(others={"b.service": unit("inactive", file="disabled")}),
-        lost(fix="systemctl enable --now -- b.service"),
+        lost(fix="systemctl enable --now b.service"),
     ),
     case(
         "disabled parent runs",
