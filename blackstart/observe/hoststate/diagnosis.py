@@ -34,6 +34,7 @@ from blackstart.observe.hoststate.assessment import (
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
+from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.logs import best_line, read_logs
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
 from blackstart.observe.hoststate.service_fixes import (
@@ -196,7 +197,8 @@ def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
         )
     key = rival.removeprefix("container ")
     if container := (result.after.containers.value or {}).get(key):
-        if key in (result.before.engines.value or {}):
+        earlier = result.before.containers.value
+        if earlier is None or (key in earlier and earlier[key].status == "running"):
             return ""
         name = container.name
         return chain(set_restart_policy(name, policy="no"), control_containers("stop", name))
@@ -252,6 +254,8 @@ def _moved_container(
     }
     old, new = (state.engines.value or {} for state in (result.before, result.after))
     for key in sorted(old.keys() & new.keys()):
+        if new[key].engine == ENGINE:  # a pod cannot be given a fixed address
+            continue
         former = named & {*old[key].addresses} - {*new[key].addresses}
         is_other = owner_of(loss.problem) != f"container {key}"
         if former and is_other and not is_repair(loss.problem.fix):

@@ -12,10 +12,10 @@ LATE_PROVIDERS = Group(
     setup=r"""
         cd /etc/systemd/system
         printf '%s\n' '[Unit]' After=network.target '[Install]' WantedBy=multi-user.target \
-            '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=sleep 6' \
-            'ExecStart=ip address add 192.0.2.53/24 dev eth0' >alias.service
+            '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=sleep 8' \
+            'ExecStart=sh -c "ip address add 192.0.2.53/24 dev eth0"' >alias.service
         printf '%s\n' '[Install]' WantedBy=multi-user.target '[Service]' Type=forking \
-            'ExecStartPre=sleep 6' 'ExecStart=busybox httpd -p 9000 -h /srv/www' >backend.service
+            'ExecStartPre=sleep 8' 'ExecStart=busybox httpd -p 9000 -h /srv/www' >backend.service
         systemctl enable --now alias backend
     """,
     cases=[

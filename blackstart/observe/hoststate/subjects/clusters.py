@@ -33,7 +33,7 @@ _HERE = "this host"
 def _parse(output: HostScriptOutput) -> MachineClusterReport:
     errors = [output.sections[section.name].error for section in CLUSTER_VIEW.sections]
     if all(errors):
-        raise UnreadableHostStateError(errors[0])
+        raise UnreadableHostStateError(errors[0] or "")
     return parse_view(output.sections)
 
 

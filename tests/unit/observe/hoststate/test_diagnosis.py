@@ -128,6 +128,13 @@ def test_cron_job_for_an_empty_directory_is_not_awaited(tmp_path):
     assert not _does_nothing(entry)
 
 
+@pytest.mark.parametrize("rival", ["ssh.service", "systemd-resolved.service", "openvpn.service"])
+def test_rival_that_a_login_or_the_network_may_need_is_left_to_the_owner(rival):
+    has = port_of(rival) | units({APP: FAILED, rival: unit()})
+    loss = diagnose(port_of(APP), has, "app: bind: Address already in use")
+    assert loss.problem.fix.data.commands == ()
+
+
 def test_missing_file_does_not_prove_that_its_directory_is_missing():
     line = "app: FileNotFoundError: [Errno 2] No such file or directory: '/var/log/redis/slow.log'"
     loss = diagnose({}, units({APP: FAILED}), line)

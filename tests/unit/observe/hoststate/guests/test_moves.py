@@ -10,6 +10,7 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.loader.inventory import parse
+from blackstart.model.repairs.guests import clear_ha_error
 from blackstart.model.results.guest_findings import reconcile_guest_findings
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import remote
@@ -120,8 +121,8 @@ def test_ha_error_names_the_state_and_the_bridge():
     broken = {"has_ha_error": True, "missing_bridges": ("vmbr1",), "event": FAILED}
     assert outcome(BEFORE, Cluster(container(status="stopped", **broken)).read()) == (
         "final lost: the container web (200) on b is stopped in the HA state error: the node has "
-        f"no bridge vmbr1; {FAILED.text} | on b: create the bridge vmbr1, then: ha-manager set "
-        "ct:200 --state disabled && sleep 30 && ha-manager set ct:200 --state started"
+        f"no bridge vmbr1; {FAILED.text} | on b: create the bridge vmbr1, then: "
+        + clear_ha_error("ct:200")
     )
 
 
