@@ -48,7 +48,7 @@ LARGE = {
     "chromium": "chromium",
     # docker and podman get no launcher: other tests must not find a client without an engine.
     "conmon": "podman",
-    "debootstrap": "debootstrap",
+    "debootstrap": "debootstrap wget",
     "dockerd": "docker.io docker-compose ?exact-name(docker-cli)",
     "firewalld": "firewalld netbase",
     "incus": "incus-base",
@@ -71,10 +71,11 @@ QEMU = """\
 export QEMU_MODULE_DIR={tree}/usr/lib/$(uname -m)-linux-gnu/qemu
 set -- -L {tree}/usr/share/qemu -L {tree}/usr/share/seabios -L {tree}/usr/lib/ipxe/qemu "$@"
 """
+DEBOOTSTRAP = 'export DEBOOTSTRAP_DIR={tree}/usr/share/debootstrap PATH="$PATH":{tree}/usr/bin\n'
 PREPARED = {
     "sshd": SSHD,
     "chromium": "export FONTCONFIG_FILE={tree}/fonts.conf\n",
-    "debootstrap": "export DEBOOTSTRAP_DIR={tree}/usr/share/debootstrap\n",
+    "debootstrap": DEBOOTSTRAP,
     "qemu-system-x86_64": QEMU,
 }
 FONTS = """\
