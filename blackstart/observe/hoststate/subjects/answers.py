@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from typing import Any
 
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
@@ -165,7 +166,7 @@ def _compare_answers(
                 states["kind"] = _kind_of_loss(now, aspect)
                 comparison.add_missing("answers", text, fix, key + aspect, **about, **states)
             else:
-                fix = "open it in a client, and check that it works"
+                fix = Fix.advice("open it in a client, and check that it works")
                 comparison.add_warning(
                     "answers", text, f"{key}{aspect or '#reply'}", fix=fix, **about, **states
                 )

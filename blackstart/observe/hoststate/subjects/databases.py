@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
@@ -113,10 +114,10 @@ def _compare_server(
         comparison.add_missing("databases", text, fix, key, owner=was.owner, **change)
     if now.cache and any(it.keys for it in was.databases.values()) and not older:
         text = f"{title} saved its data, and now has neither snapshots nor an append-only file"
-        fix = "set `save` or `appendonly yes` in its configuration"
+        fix = Fix.advice("set `save` or `appendonly yes` in its configuration")
         comparison.add_missing("databases", text, fix, f"{key}#saves", owner=was.owner, final=True)
     if moved:
-        fix = "check that the new directory has the current data"
+        fix = Fix.advice("check that the new directory has the current data")
         comparison.add_warning(
             "databases", title + moved, f"{key}#path", fix=fix, before=was.path, after=now.path
         )
@@ -134,10 +135,12 @@ def _compare_server(
         is_newer = has is None and older and any(it.filled for it in now.databases.values())
         is_lost = _has_data(had) and _has_lost_data(had, has or DatabaseContents(), older=older)
         if (is_lost and not is_newer) or (moved and not older and _is_smaller(has, had)):
-            fix = "stop the services that write to it, then restore its data directory or a backup"
+            fix = Fix.advice(
+                "stop the services that write to it, then restore its data directory or a backup"
+            )
             comparison.add_missing("databases", text, fix, subject, **about)
         elif has is None and not had.keys:
-            fix = "if an application needs it, create it again or restore it"
+            fix = Fix.advice("if an application needs it, create it again or restore it")
             comparison.add_warning("databases", text, subject, fix=fix, **about)
 
 

@@ -105,7 +105,7 @@ def _compare_mounts(
             continue  # an earlier version stored the state, and left out this type
         if not any(is_below(path, it) for it, was in old.items() if was.type == "autofs"):
             text = f"{path} ({_describe(new[path])}) is newly mounted"
-            fix = "check that it should be mounted, and that it hides no files"
+            fix = Fix.advice("check that it should be mounted, and that it hides no files")
             comparison.add_unless_maintained(
                 "mounts", text, path, fix=fix, after=_describe(new[path])
             )
