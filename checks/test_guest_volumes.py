@@ -219,8 +219,9 @@ def test_host_paths_of_the_guest_are_there(
         f"{guest} would not start: "
         + ", ".join(f"{item.key} {item.volid} is not on {row.node}" for item in missing),
         evidence=(guest_config_source(proxmox, row), files.source),
-        fix=f"restore what is missing on {row.node}, or remove "
-        f"{', '.join(dict.fromkeys(item.key for item in missing))} from the guest's configuration",
+        fix=f"restore what is missing on {row.node}, or remove its line "
+        f"({', '.join(dict.fromkeys(item.key for item in missing))}) from "
+        f"/etc/pve/{'lxc' if row.kind == 'lxc' else 'qemu-server'}/{row.vmid}.conf",
     )
     if volatile := [item for item in paths if _normalized_host_path(item).startswith(EMPTIED)]:
         _expect_paths_recreated_at_boot(

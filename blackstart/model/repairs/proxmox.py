@@ -66,8 +66,7 @@ def back_up_guest(vmid: int, storage: str) -> Fix:
 
 def repeat_missed_backups(job: str) -> Fix:
     """Return the fix that makes a backup job catch up after its node was off."""
-    path = quote(f"/cluster/backup/{job}")
-    return REPEAT_MISSED_BACKUPS.fix(f"pvesh set {path} --repeat-missed 1")
+    return REPEAT_MISSED_BACKUPS.fix(f"pvesh set /cluster/backup/{quote(job)} --repeat-missed 1")
 
 
 def run_replication(job: str) -> Fix:

@@ -81,7 +81,7 @@ the image of a container needs one:
 a container's own mount, and its directory is gone:
   check: host_paths_of_the_guest_are_there pihole
   right: fail
-  says: delete the lxc.mount.entry line in /etc/pve/lxc/101.conf
+  says: remove its line (lxc.mount.entry) from /etc/pve/lxc/101.conf
   nodes/pve2/lxc/101/config: {lxc: [[lxc.mount.entry, "/mnt/keys var/lib/keys none bind,rw 0 0"]]}
 
 a container's own mount, and its device is there:
@@ -96,7 +96,7 @@ a container's own mount, and its device is there:
 a directory that a container was given is gone:
   check: host_paths_of_the_guest_are_there pihole
   right: fail
-  says: remove mp0 from
+  says: remove its line (mp0)
   nodes/pve2/lxc/101/config: {mp0: "/mnt/pve/nas/media,mp=/media,ro=1"}
 
 a serial port that is a socket, and a drive that is empty:

@@ -70,7 +70,7 @@ def test_undo_of_an_engine_restart_starts_its_containers_but_no_job(host, fault)
     verdict = prove_side_effects_ended(host.site, plan)
     assert (verdict.holds, host.starts) == (False, [])
     assert [*verdict.causes] == ["container web"]
-    assert "docker update --restart unless-stopped web" in verdict.detail
+    assert "docker update --restart unless-stopped web" in "".join(verdict.fixes.values())
     proof, notes = revert(host, plan)
     assert (proof.holds, host.starts) == (True, ["web", "sidecar"])
     assert "the undo has restarted the container web, the container sidecar" in notes
