@@ -348,7 +348,7 @@ def test_every_boot_partition_is_there(host: str, host_boot_facts: BootFactsByHo
     boot.expect(
         not gone,
         f"proxmox-boot-tool expects a boot partition that does not exist: UUID {', '.join(gone)}",
-        fix="proxmox-boot-tool status # a replaced disk's boot partition must be initialised",
+        fix="proxmox-boot-tool status  # a replaced disk's boot partition must be initialised",
         harms=("cold-start",) if len(gone) < len(wanted) else None,
     )
 
@@ -419,7 +419,7 @@ def test_corosync_starts_with_the_clusters_file(
         compared == "same",
         "the local corosync.conf differs from the cluster's, so the node may not rejoin after a "
         "reboot",
-        fix="diff /etc/pve/corosync.conf /etc/corosync/corosync.conf # if the cluster's file is "
+        fix="diff /etc/pve/corosync.conf /etc/corosync/corosync.conf  # if the cluster's file is "
         "right, a restart of pve-cluster.service copies it",
     )
 

@@ -175,7 +175,7 @@ def test_arrays_are_declared(host: str, host_boot_facts: BootFactsByHost) -> Non
     boot.expect(
         not wrong,
         "; ".join(wrong),
-        fix="mdadm --detail --scan # put these ARRAY lines in mdadm.conf, and rebuild the initrd",
+        fix="mdadm --detail --scan  # put these ARRAY lines in mdadm.conf, and rebuild the initrd",
     )
 
 
@@ -427,7 +427,7 @@ def test_exports_survive_a_reboot(
         not description,
         "; ".join(description),
         evidence=(facts.nfs_exports.source, f"ssh {host}: /etc/exports, /etc/exports.d"),
-        fix="exportfs -v # put the intended exports in /etc/exports, and reload the NFS server",
+        fix="exportfs -v  # put the intended exports in /etc/exports, and reload the NFS server",
         touches=tuple(
             name
             for name, item in mounts

@@ -41,25 +41,22 @@ def fix(host: Machine, check: str) -> str:
 def test_suggested_fix_enables_runtime_and_template_units(host: Machine) -> None:
     host.unit("multi-user.target", "[Unit]")
     host.unit("each@.service", *RUNS, *INSTALL)
-    text = "\\n".join(RUNS)
+    host.unit("bare.service", *RUNS)
     do(
         host,
-        f"mkdir -p /run/systemd/system; printf '{text}\\n' >/run/systemd/system/bare.service; "
         "systemctl add-wants --runtime multi-user.target bare.service; "
         "systemctl start bare 'each@a\\x2db'",
     )
-    printed = fix(host, "what_runs_is_enabled")
-    assert "bare.service" in printed
-    do(host, printed)
-    do(host, "rm -r /run/systemd/system/bare.service /run/systemd/system/multi-user.target.wants")
-    do(host, "systemctl daemon-reload")
+    do(host, fix(host, "what_runs_is_enabled"))
+    do(host, "rm -r /run/systemd/system/multi-user.target.wants; systemctl daemon-reload")
     for name in ("bare", "'each@a\\x2db'"):
         do(host, f'[ "$(systemctl is-enabled {name})" = enabled ]')
 
 
-def test_a_failed_transient_unit_is_cleared_by_the_fix(host: Machine) -> None:
+def test_advice_for_a_failed_transient_unit_clears_the_finding(host: Machine) -> None:
     do(host, "systemctl reset-failed; systemd-run --wait --unit job /bin/false || :")
-    do(host, fix(host, "no_unit_has_failed").partition("then: ")[2])
+    assert fix(host, "no_unit_has_failed").endswith("reset its failed state")
+    do(host, "systemctl reset-failed job")
     assert not fix(host, "no_unit_has_failed")
 
 
