@@ -66,6 +66,7 @@ FIREWALLD = Group(
 
 ADVICE = Group(
     name="network-advice",
+    packages=("ipset", "iptables-persistent", "isc-dhcp-client"),
     client_setup="""
         dnsmasq --no-resolv --address=/#/203.0.113.80 --no-ping \\
             --dhcp-range=192.0.2.10,192.0.2.10 --dhcp-option=6,192.0.2.9
@@ -99,9 +100,13 @@ ADVICE = Group(
             finding=Loss("inet filter forward"),
         ),
         Case(
-            name="nat-rule",
+            name="nat-rule-beside-a-ban-list",
             advice="without the rules of Docker or of a ban tool",
-            breaks="iptables -t nat -A POSTROUTING -s 10.8.0.0/24 -j MASQUERADE",
+            breaks="""
+                ipset create crowdsec-blacklists hash:ip
+                iptables -I INPUT -m set --match-set crowdsec-blacklists src -j DROP
+                iptables -t nat -A POSTROUTING -s 10.8.0.0/24 -j MASQUERADE
+            """,
             finding=Loss("MASQUERADE"),
         ),
         Case(

@@ -123,7 +123,7 @@ def _add_loss(
 ) -> None:
     owner, where = service.owner, ", ".join(f"{network} on {name}" for name, network in lost)
     text = f"{display_name(owner)} no longer serves {where} at port {port}"
-    fix = comparison.log_command(owner)
+    fix: str = comparison.log_command(owner)
     if usurpers:
         text += f": {usurpers[0].program} ({display_name(usurpers[0].owner)}) has taken the port"
     elif wait := repairs.wait_for_networks(comparison, owner, lost):
