@@ -75,8 +75,8 @@ rm -f /etc/systemd/system/timers.target.wants/* /etc/update-motd.d/*
 kernel=$(uname -r)
 mkdir -p "/lib/modules/$kernel/kernel"
 echo | tee /boot/{vmlinuz,initrd.img}-"$kernel" "/lib/modules/$kernel"/modules.{dep,builtin}
-cat >/usr/local/sbin/ip <<'END'
-#!/bin/bash
+echo '#!/bin/bash' >/usr/local/sbin/ip
+cat >>/usr/local/sbin/ip <<'END'
 [[ " $* " = *" -j"* ]] || exec /bin/ip "$@"
 /bin/ip "$@" | sed -E 's/("address":"52:54:00:00:0.:10"[^{]*"linkinfo":\{)"info_kind":"veth",?/\1/g'
 exit "${PIPESTATUS[0]}"
