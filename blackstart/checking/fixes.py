@@ -1,18 +1,17 @@
 """Build fixes that can be pasted into a shell: commands, then any instruction as a comment.
 
-Write the commands for root. ``verify`` adds sudo for other logins.
+Write the commands for root. ``verify`` adds sudo for other logins. Only custom checks may use
+the helpers that write files; built-in changes come from ``blackstart.model.repairs``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from shlex import quote
+from shlex import join, quote
 
 from blackstart.model.results.fixes import (
     DAEMON_RELOAD_COMMAND,
     EDITOR_COMMAND,
-    add_drop_in_command,
-    append_lines_command,
     join_fixes,
     with_shell_comment,
 )
@@ -28,6 +27,18 @@ __all__ = [
     "join_fixes",
     "with_shell_comment",
 ]
+
+
+def append_lines_command(file: str, *lines: str) -> str:
+    """Return a command that appends lines to a file, even if its last line is not terminated."""
+    return f"printf '\\n%s' {join(lines)} '' >>{quote(file)}"
+
+
+def add_drop_in_command(unit: str, name: str, *lines: str) -> str:
+    """Return a command that adds settings to a systemd unit, in the drop-in ``NAME.conf``."""
+    directory = f"/etc/systemd/system/{unit}.d"
+    append = append_lines_command(f"{directory}/{name}.conf", *lines)
+    return f"mkdir -p {quote(directory)} && {append} && {DAEMON_RELOAD_COMMAND}"
 
 
 def edit_file_command(place: str | FileLocation, note: str, *, then: str = "") -> str:

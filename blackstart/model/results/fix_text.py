@@ -51,7 +51,8 @@ _ONLY_READS = re.compile(
     r"|ip6?tables .*-[nv]*[SL]\b|exportfs -v|zpool import$|sysctl [\w.]+$|crontab .*-l"
     r"|(?!dracut)\w+$"
     r"|(?:qm|pct) config |\w+ explain |.* --(?:detail|show|list|get|query)\b"
-    r"|apt-get -s|sed -n|nft -c|.* --(?:assumeno|dry-run|test|verify)\b"
+    r"|systemctl (?:--quiet )?(?:is-|--failed)|apt-mark show|exportfs -s"
+    r"|apt-get -s|sed -n|nft -c|.* --(?:assumeno|audit|dry-run|simulate|test|verify)\b"
 )
 _VERB = re.compile(
     r" (?:(?P<reads>cat|check|describe|dumpxml|get|info|inspect|list[\w-]*|logs|ls|ps|show|status)"

@@ -6,7 +6,6 @@ Code that suggests a change creates it from a ``FixKind`` in ``blackstart.model.
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
@@ -19,11 +18,6 @@ FIX, INSPECT = "fix", "inspect"
 COMMENT = fix_text.COMMENT
 EDITOR_COMMAND = fix_text.EDITOR_COMMAND
 DAEMON_RELOAD_COMMAND = "systemctl daemon-reload"
-RETRY_SETTINGS = (
-    *("[Unit]", "StartLimitIntervalSec=0"),
-    *("[Service]", "Restart=on-failure", "RestartPreventExitStatus=", "RestartSec=10"),
-)
-"""The drop-in that makes a service repeat its start until that succeeds."""
 _AT_END = (
     re.compile(rf"(.*); (?:{FIX}|{INSPECT}): (.+)", re.DOTALL),
     re.compile(r"(.*?); (on (?:a server|[\w.-]+): .+)", re.DOTALL),  # as stored up to 0.5.0
@@ -280,22 +274,3 @@ def split_fix(text: str) -> tuple[str, str]:
     """Return the problem and the suggestion that ``append_fix`` has joined."""
     match = next(filter(None, (pattern.fullmatch(text) for pattern in _AT_END)), None)
     return (match[1], match[2]) if match else (text, "")
-
-
-def append_lines_command(file: str, *lines: str) -> str:
-    """Return a command that appends lines to a file, even if its last line is not terminated."""
-    return f"printf '\\n%s' {shlex.join(lines)} '' >>{shlex.quote(file)}"
-
-
-def add_drop_in_command(unit: str, name: str, *lines: str) -> str:
-    """Return a command that adds settings to a systemd unit, in the drop-in ``NAME.conf``."""
-    directory = f"/etc/systemd/system/{unit}.d"
-    append = append_lines_command(f"{directory}/{name}.conf", *lines)
-    return f"mkdir -p {shlex.quote(directory)} && {append} && {DAEMON_RELOAD_COMMAND}"
-
-
-def add_address_stanza_command(file: str, interface: str, address: str) -> str:
-    """Return a command that gives ifupdown a further address. A duplicate would fail at boot."""
-    header = f"iface {interface} {'inet6' if ':' in address else 'inet'} static"
-    append = append_lines_command(file, header, f"    address {address}")
-    return f"grep -q {shlex.quote(f'^ *address {address}$')} {shlex.quote(file)} || {append}"

@@ -10,7 +10,7 @@ from datetime import date
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.model.repairs.containers import control_containers
-from blackstart.model.repairs.units import as_user, start_units, unmask_units
+from blackstart.model.repairs.units import as_user, console_advice, start_units, unmask_units
 from blackstart.model.results.finding import LEFT_STOPPED, Finding, FindingImpact, Severity
 from blackstart.model.results.fixes import chain
 from blackstart.model.results.verdict import Verdict
@@ -22,6 +22,7 @@ from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.reader import guest_runner
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.service_fixes import is_ordinary_in
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.previous_boot import read_previous_boot
 from blackstart.verify.verification.stored_states import PreRebootBaseline
@@ -66,7 +67,7 @@ def deliberate_stops(result: RecoveryAssessment, good: PreRebootBaseline) -> lis
             start = _start_command(own, result.after.guest_states[guest.key])
             fix = on_its_node(guest, run_inside(guest, start))
         else:
-            fix = _start_command(own, result.after)
+            fix = _start_command(own, result.after, result.before)
         what = "stopped on purpose, and is still off" if fix else "removed on purpose"
         stops.append(problem.model_copy(update={"text": f"{name} was {what}", "fix": fix}))
     return [*stops, *_removed_packages(good)]
@@ -90,7 +91,7 @@ def _guest_of(problem: StateRegression, state: HostState) -> GuestState | None:
     return next((guest for guest in entered if guest.id in problem.guest_names[:1]), None)
 
 
-def _start_command(problem: StateRegression, state: HostState) -> str:
+def _start_command(problem: StateRegression, state: HostState, *earlier: HostState) -> str:
     """Return the command that starts a unit or container; nothing if it no longer exists."""
     units = state.units.value
     if problem.part == "containers":
@@ -102,6 +103,8 @@ def _start_command(problem: StateRegression, state: HostState) -> str:
         return as_user(user, start)
     if units is None or not units.is_installed(name):
         return ""
+    if not is_ordinary_in(name, state, *earlier):
+        return console_advice("start", name)
     if name in units.units and units.units[name].file == "masked":
         return chain(unmask_units(name), start)
     return start

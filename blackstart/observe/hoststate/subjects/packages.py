@@ -6,6 +6,7 @@ from blackstart.drivers.sections import (
     ShellScriptFile,
     shell_section,
 )
+from blackstart.model.results.fixes import Fix
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
@@ -57,10 +58,14 @@ def _compare_packages(
     }
     if unfinished := [name for name in new.unfinished if name not in old.unfinished]:
         text = f"the installation of {join_first_names(unfinished)} is incomplete"
-        comparison.add_loss("packages", text, "dpkg --configure -a")
+        comparison.add_loss(
+            "packages", text, Fix.advice("let dpkg finish configuring them", "dpkg --audit")
+        )
     for name in _PRODUCTS:
         if name in had and name not in has:
-            comparison.add_loss("packages", f"{name} has been removed", f"apt install {name}")
+            comparison.add_loss(
+                "packages", f"{name} has been removed", f"reinstall the package {name}"
+            )
 
 
 PACKAGES = HostStateTopic(
