@@ -1,8 +1,13 @@
 """The kind of a read error is a field, which is derived from the text only for earlier files."""
 
+import subprocess
+from types import SimpleNamespace
+
 import pytest
 
+from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.model import HostState, StateReadError, error_kind
+from blackstart.observe.hoststate.read import HostStateReader
 
 
 @pytest.mark.parametrize(
@@ -30,3 +35,14 @@ def test_text_of_a_current_error_decides_nothing():
     state = HostState.model_validate(stored)
     assert state.unread == {"units": text}
     assert state.runs_systemd
+
+
+def test_script_reports_a_host_without_systemd(tmp_path):
+    def run(host, command, *, stdin, timeout_s):
+        script = stdin.replace("/run/systemd/system", str(tmp_path / "absent"))
+        output = subprocess.check_output(["sh"], input=script, text=True, timeout=timeout_s)
+        return CommandResult(0, output, "")
+
+    state = HostStateReader(SimpleNamespace(run=run), "box", parts={"units"}).read()
+    assert state.unread == {"units": "the system does not run systemd"}
+    assert not state.runs_systemd
