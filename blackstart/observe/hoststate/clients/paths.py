@@ -81,7 +81,7 @@ def accept_replaced_routes(host: ConnectivityBeforeAfter) -> None:
 def _uses_route(path: KernelRoute, route: str) -> bool:
     """Return whether a path follows a route of the main table, such as ``default via ADDRESS``."""
     destination, _, gateway = route.partition(" via ")
-    if gateway != path.gateway or not path.interface:
+    if " in table " in route or gateway != path.gateway or not path.interface:
         return False
     is_network = is_address(destination.partition("/")[0])
     return destination == "default" or (

@@ -207,6 +207,12 @@ def test_lost_default_route_is_not_replaced_by_a_neighbour_that_still_answers():
     assert loss.part == "routes"
 
 
+def test_lost_link_route_of_another_table_is_a_loss():
+    before = state(**site(WORKS), routes={"192.0.2.0/24 in table 7": "eth0"})
+    (loss,) = compare(before, state(**site(WORKS), routes={})).lost
+    assert loss.part == "routes"
+
+
 def test_lost_secondary_address_does_not_hide_a_lost_route():
     addresses = ADDRESSES | {"192.0.2.77/24": AddressInterfaceInfo(name="eth0")}
     before = state(addresses=addresses, routes={"10.9.0.0/16 via 192.0.2.5": "eth0"})
