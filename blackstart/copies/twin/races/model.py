@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 
 from blackstart.model.outages.boot_graph import reachable_parts
-from blackstart.model.results.fixes import Fix
+from blackstart.model.results import fixes as fix_records
 
 DELAY_S = 45
 """How long providers stay held after everything that does not wait for them has started."""
@@ -106,7 +106,7 @@ class ServiceDependencyGraph:
 class StartupRaceFix:
     """A shell command that should end a race. It creates ``files`` and adds ``orderings``."""
 
-    command: Fix
+    command: fix_records.Fix
     files: tuple[str, ...]
     orderings: tuple[Pair, ...] = ()
 

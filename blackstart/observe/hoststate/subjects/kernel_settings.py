@@ -87,7 +87,9 @@ def _compare_sysctls(
             text += ": Podman turns it on, and none of its containers needs it now"
             comparison.add_change("sysctls", text, name, **states)
         elif is_reset:
-            fix: str = persist_sysctl_fix(path, was, loses_filter=_has_lost_forward_filter(comparison))
+            fix: str = persist_sysctl_fix(
+                path, was, loses_filter=_has_lost_forward_filter(comparison)
+            )
             comparison.add_missing(
                 "sysctls",
                 f"{text}: no file sets it at boot",
