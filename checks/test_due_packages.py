@@ -160,7 +160,9 @@ def test_no_package_is_half_installed(host: str, pending_upgrades: HostDues) -> 
         not plan.unfinished,
         f"a package installation has not finished: {abbreviate_names(plan.unfinished)}",
         evidence=source,
-        fix=f"{command}  # wait for the installation if it is still running; otherwise complete it",
+        fix=Fix.advice(
+            "wait for the installation if it is still running; otherwise complete it", command
+        ),
     )
 
 

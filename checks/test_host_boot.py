@@ -24,7 +24,7 @@ from blackstart.checking import (
 )
 from blackstart.facts import BootFile, HostBootFacts, Inventory, KernelReleases
 from blackstart.helpers.boot import next_kernel
-from blackstart.helpers.findings import needs_root_cause, with_shell_comment
+from blackstart.helpers.findings import Fix, needs_root_cause, with_shell_comment
 from blackstart.helpers.guests import proxmox_cluster_members
 from blackstart.helpers.storage import (
     has_block_device_source,
@@ -419,8 +419,10 @@ def test_corosync_starts_with_the_clusters_file(
         compared == "same",
         "the local corosync.conf differs from the cluster's, so the node may not rejoin after a "
         "reboot",
-        fix="diff /etc/pve/corosync.conf /etc/corosync/corosync.conf  # if the cluster's file is "
-        "right, a restart of pve-cluster.service copies it",
+        fix=Fix.advice(
+            "if the cluster's file is right, a restart of pve-cluster.service copies it",
+            "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf",
+        ),
     )
 
 

@@ -34,7 +34,15 @@ def required_network_mount_fix(lines: Sequence[FstabLine], facts: HostBootFacts)
         is_safe = is_unused and not _has_service_after_network_mounts(facts)
     except Unproven:
         is_safe = False
-    return add_nofail(lines) if is_safe else fstab.network_mount_options_fix(lines, facts)
+    if not is_safe:
+        return fstab.network_mount_options_fix(lines, facts)
+    # What an @reboot job reads is unknown, so its scheduler has to keep waiting.
+    schedulers = [
+        unit.name
+        for unit in value_of(facts.units)
+        if unit.name in _SCHEDULERS and _REMOTE_FS in unit.after
+    ]
+    return add_nofail(lines, before=schedulers)
 
 
 def _is_unused_share(line: FstabLine, facts: HostBootFacts) -> bool:
@@ -51,9 +59,7 @@ def _is_unused_share(line: FstabLine, facts: HostBootFacts) -> bool:
 
 
 def _has_service_after_network_mounts(facts: HostBootFacts) -> bool:
-    """Return whether a service or cron job may rely on the boot's wait for network mounts."""
-    if any("cron" in command.file for command in value_of(facts.boot_commands)):
-        return True
+    """Return whether a service or container may rely on the boot's wait for network mounts."""
     if value_of(facts.podman):
         return True
     units = value_of(facts.units)

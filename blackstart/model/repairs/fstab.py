@@ -50,14 +50,15 @@ def correct_option(entry: FstabLine, typo: str, option: str, fstab: Iterable[Fst
     return _edit(FSTAB_TYPO, entry.file, [script])
 
 
-def add_nofail(entries: Sequence[FstabLine]) -> Fix:
+def add_nofail(entries: Sequence[FstabLine], *, before: Sequence[str]) -> Fix:
     """Return the fix that lets the boot continue without these editable network mounts.
 
-    The boot then no longer waits for them, so the caller must know that no service relies on that.
+    Only the units in ``before`` then wait for them, so no other service may rely on the order.
     """
     scripts = []
     for entry in entries:
         options = "nofail" if "_netdev" in entry.options else "_netdev,nofail"
+        options += "".join(f",x-systemd.before={unit}" for unit in before)
         append = rf"/{_BEFORE_OPTION}nofail\b/!s/\S+/&,{options}/4"
         scripts.append(f"{_sed_address(entry)}{{{append}}}")
     return _edit(FSTAB_NOFAIL, entries[0].file, scripts)

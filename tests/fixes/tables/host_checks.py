@@ -33,10 +33,12 @@ GROUPS = [
                     192.0.2.1:/srv/share /mnt/up fuse.sshfs directport=2222 0 0
                     192.0.2.1:/srv/share /mnt/down fuse.sshfs directport=2223,_netdev 0 0
                     END
+                    echo '@reboot root cp /mnt/up/index.html /run/copy' >/etc/cron.d/copy
+                    systemctl enable cron
                 """,
                 breaks="! systemctl is-active remote-fs.target",
                 finding=Check("network_mount_is_not_required"),
-                request="ssh home 'systemctl is-active remote-fs.target && cat /mnt/up/index.html'",
+                request="ssh home 'systemctl is-active remote-fs.target && cat /run/copy'",
             ),
             Case(
                 name="program-of-an-unprivileged-service-is-not-executable",

@@ -11,7 +11,7 @@ from tests.support.checks.look_files import _host
 SHARE = "192.0.2.20:/e /mnt/a.b nfs defaults 0 0"
 
 
-def host(fstab, units="cron.service running enabled After=remote-fs.target"):
+def host(fstab, units="systemd-user-sessions.service exited enabled After=remote-fs.target"):
     return _host({"file /etc/fstab": fstab, "systemd": units})
 
 
