@@ -9,6 +9,8 @@ from functools import cache
 from types import ModuleType
 from typing import Any
 
+from blackstart.errors import Found
+from blackstart.model.results.fixes import Fix, FixEffect
 from tests.support.paths import ROOT
 
 CHECKS = ROOT / "checks"
@@ -60,4 +62,14 @@ def call(check: Callable[..., Any], given: Mapping[str, Any]) -> Any:
         else:
             fixture = check.__globals__[name]
             values[name] = call(fixture._get_wrapped_function(), given)
-    return check(**values)
+    try:
+        return check(**values)
+    except Found as error:
+        assert_fix_has_kind(error.fix)
+        raise
+
+
+def assert_fix_has_kind(fix: str) -> None:
+    """Fail if a suggestion is labelled ``fix:`` only because of its text."""
+    data = Fix.parse(fix).data
+    assert data.kinds or data.effect is FixEffect.ADVICE, f"not built from a FixKind: {fix}"

@@ -15,7 +15,7 @@ from blackstart.errors import Found, Unproven
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
-from tests.support.checks.check_runner import CHECKS, checks_in
+from tests.support.checks.check_runner import CHECKS, call, checks_in
 from tests.support.invariants.drill_evidence import site
 from tests.support.paths import ROOT
 
@@ -117,9 +117,8 @@ def ask(
         "host_boot_facts": {} if facts is None else {host: facts},
         "inventory": inventory or _site(),
     }
-    wanted = inspect.signature(function).parameters
     try:
-        function(**{name: given[name] for name in wanted})
+        call(function, given)
     except Found as error:
         return Said("fail", str(error), error.touches)
     except Unproven as error:
