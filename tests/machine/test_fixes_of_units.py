@@ -54,7 +54,7 @@ def test_suggested_fix_enables_runtime_and_template_units(host: Machine) -> None
 
 
 def test_advice_for_a_failed_transient_unit_clears_the_finding(host: Machine) -> None:
-    do(host, "systemctl reset-failed; systemd-run --wait --unit job /bin/false || :")
+    do(host, "systemctl reset-failed; systemd-run --unit job -p Type=oneshot /bin/false || :")
     assert fix(host, "no_unit_has_failed").endswith("reset its failed state")
     do(host, "systemctl reset-failed job")
     assert not fix(host, "no_unit_has_failed")
