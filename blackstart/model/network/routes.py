@@ -12,7 +12,7 @@ from blackstart.model.values.observed import Record
 
 _ROUTE_KEYS = ("dst", "gateway", "dev", "table", "metric")
 _RULE_KEYS = ("src", "srclen", "table", "priority")
-_DEFAULTS = (
+_DEFAULTS: tuple[tuple[str, object], ...] = (
     *(("protocol", "boot"), ("protocol", "static")),
     *(("scope", "link"), ("pref", "medium"), ("flags", [])),
 )

@@ -159,8 +159,13 @@ NETWORKD = Group(
         Case(
             name="file-shared-by-two-nics",
             advice="matches only eth0",
-            breaks="ip address add 192.0.2.53/24 dev eth0",
-            finding=Loss("192.0.2.53"),
+            breaks="serve web 8080; ip address add 192.0.2.53/32 dev eth0",
+            finding=Loss("address 192.0.2.53"),
+            manual_repair="""
+                cd /etc/systemd/network
+                sed 's/e[*]/eth0/; $a Address=192.0.2.53/32' 10-all.network >05-eth0.network
+            """,
+            request="get 192.0.2.53:8080",
         ),
     ],
 )
