@@ -43,7 +43,6 @@ from blackstart.helpers.network import (
     persist_address_fix,
     persist_sysctl_fix,
     save_firewall_rules_fixes,
-    save_firewalld_opening,
     save_wireguard_peer_fix,
 )
 from blackstart.helpers.storage import (
@@ -308,15 +307,14 @@ def test_routing_is_written(host: str, host_boot_facts: BootFactsByHost) -> None
     boot.expect(
         routing == "written",
         "IP forwarding is on now, but nothing turns it on again after a reboot",
-        fix=_sysctl_fix("net.ipv4.ip_forward=1", boot.facts),
+        fix=_sysctl_fix("net.ipv4.ip_forward=1"),
     )
 
 
-def _sysctl_fix(setting: str, facts: HostBootFacts) -> str:
+def _sysctl_fix(setting: str) -> str:
     name, _, value = setting.partition("=")
-    chains = (rule.chain for rule in facts.unsaved_firewall_rules.value or ())
-    loses_filter = any("forward" in chain.lower() for chain in chains)
-    return persist_sysctl_fix(name, value, loses_filter=loses_filter)
+    # The unsaved rules omit some tables, so only a boot shows that the forwarding rules return.
+    return persist_sysctl_fix(name, value, loses_filter=True)
 
 
 def _server_unit_fix(server: ManuallyStartedProcess) -> str:
@@ -374,7 +372,7 @@ def _persist_setting_fix(kind: str, text: str, facts: HostBootFacts) -> str:
     if kind == "address":
         return persist_address_fix(text, facts)
     if kind == "sysctl":
-        return _sysctl_fix(text, facts)
+        return _sysctl_fix(text)
     if kind in ("rule", "nat"):
         return save_iptables_rules_fix(facts)
     command, note = PERSIST_ADVICE[kind]
@@ -471,7 +469,11 @@ def test_firewall_lets_the_same_in(host: str, host_boot_facts: BootFactsByHost) 
         not opened,
         "firewalld allows these only until the next boot: "
         f"{', '.join(it.partition('--add-')[2] for it in opened)}",
-        fix=join_fixes(map(save_firewalld_opening, opened)),
+        fix=Fix.advice(
+            "add them to the permanent configuration of their zones, together with any unsaved "
+            "rule, source or interface that restricts them",
+            "firewall-cmd --list-all-zones",
+        ),
     )
 
 

@@ -155,6 +155,11 @@ def _restart_policy_fix(container: DockerContainer) -> Fix:
     """Return the fix that gives a container a restart policy, which ``--rm`` rules out."""
     if container.removed:
         return Fix.advice(f"run {container.name} with --restart=unless-stopped instead of --rm")
+    if not (container.ports or container.project):
+        return Fix.advice(
+            f"give {container.name} the restart policy unless-stopped, but not if it is a job, "
+            "which Docker would repeat endlessly"
+        )
     fix = set_restart_policy(container.name)
     if not container.project:
         return fix

@@ -38,7 +38,6 @@ from blackstart.helpers.boot import (
     VOLATILE_DIRECTORIES,
     config_error_fix,
     create_path_at_boot_fix,
-    disable_units,
     expect_no_ordering_cycle,
     find_script_with_computed_argument,
     is_created_at_boot,
@@ -600,7 +599,10 @@ def test_no_stopped_service_takes_a_port(host: str, host_boot_facts: BootFactsBy
             for name, port, other in wrong
         ),
         evidence=(facts.unit_file_states.source, facts.units.source, facts.wildcard_ports.source),
-        fix=disable_units(*(name for name, _, _ in wrong)),
+        fix=join_fixes(
+            Fix.advice(f"if {name} is configured for port {port}, disable it or change its port")
+            for name, port, _ in wrong
+        ),
         items=(name for name, _, _ in wrong),
     )
     expect(

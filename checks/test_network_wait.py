@@ -28,6 +28,7 @@ from blackstart.helpers.boot import (
     units_ordered_before,
 )
 from blackstart.helpers.findings import (
+    Fix,
     edit_file_command,
     edit_lines_command,
     join_fixes,
@@ -96,6 +97,18 @@ def _expect_network_wait(
     )
 
 
+def _are_awaited_interfaces_online(facts: HostBootFacts) -> bool:
+    """Return whether each interface that a boot configures has a link, and is in use."""
+    configs = (
+        *(facts.ifupdown_interfaces.value or ()),
+        *(config for config in facts.networkd_and_nm_interfaces.value or () if not config.late),
+    )
+    online = {
+        nic.name for nic in facts.nics.value or () if nic.up and (nic.addresses or nic.master)
+    }
+    return all(config.name in {"lo", *online} for config in configs if config.auto)
+
+
 def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
     if not waiter:
         return (
@@ -105,7 +118,12 @@ def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
     states = {unit.name: unit.enabled for unit in value_of(facts.units)}
     state = states.get(waiter) or (facts.unit_file_states.value or {}).get(waiter)
     if waiter != IFUPDOWN_UNIT:
-        return enable_wait_online(waiter, is_masked=state == "masked")
+        if state != "masked" and _are_awaited_interfaces_online(facts):
+            return enable_wait_online(waiter)
+        action = "unmask and enable" if state == "masked" else "enable"
+        return Fix.advice(
+            f"limit {waiter} to the interfaces in use, or it delays each boot; then {action} it"
+        )
     if state != "enabled":
         return f"check /etc/network/interfaces, then enable {waiter}"
     if any(stanza.auto for stanza in value_of(facts.ifupdown_interfaces)):

@@ -6,16 +6,10 @@ from blackstart.checking.fixes import edit_file_command, with_shell_comment
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig
 from blackstart.model.hosts.units import IFUPDOWN_UNIT, NETWORK_MANAGER_UNIT, NETWORKD_UNIT
-from blackstart.model.repairs.network import competes_with, enable_autoconnect, save_address
-
-
-def _is_keyfile(config: InterfaceConfig) -> bool:
-    """Return whether NetworkManager has a persistent profile that no other program generates."""
-    return config.file.startswith("/etc/NetworkManager/") and "cloud-init" not in config.file
 
 
 def persist_address_fix(text: str, facts: HostBootFacts) -> str:
-    """Return how to configure ``ADDRESS/PREFIX on NIC`` at boot: a NetworkManager fix or advice."""
+    """Return advice on how to configure ``ADDRESS/PREFIX on NIC`` at boot."""
     address, _, name = text.partition(" on ")
     active = {unit.name for unit in facts.units.value or () if unit.active == "active"}
     configs = (
@@ -27,25 +21,16 @@ def persist_address_fix(text: str, facts: HostBootFacts) -> str:
     if config is None or not config.file.startswith("/etc/"):
         is_netplan = config is not None and "netplan-" in config.file
         return with_shell_comment("ls /etc/netplan" if is_netplan else "ip -br address", note)
-    rivals = (
-        other
-        for nic in facts.nics.value or ()
-        for other in nic.addresses
-        if nic.name != name or (other in nic.leased and "." in other)
-    )
-    if _is_keyfile(config) and facts.nics.known and not competes_with(address, rivals):
-        return save_address(config.file, name, address)
     if config.by == IFUPDOWN_UNIT:
         note += "; the stanza of an alias needs its own auto line"
     return edit_file_command(config, note)
 
 
 def interface_autostart_fix(config: InterfaceConfig) -> str:
-    """Return how to bring an interface up at boot: a NetworkManager fix or advice."""
-    if _is_keyfile(config):
-        return enable_autoconnect(config.file, config.name)
+    """Return advice on how to bring an interface up at boot."""
     if config.by == NETWORK_MANAGER_UNIT:
         note = f"turn on connection.autoconnect, for all users, in the profile of {config.name}"
+        note += ", if it has the settings that are in use"
         return with_shell_comment("nmcli connection show", note)
     if "netplan-" in config.file:
         note = f"remove that setting of {config.name}"

@@ -11,13 +11,18 @@ _ENABLED_BY_INSTALL_SECTION = ("disabled", "generated")
 
 
 def start_at_boot_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
-    """Return the fix that enables a unit, or advice if it sets up the network or mounts."""
+    """Return the fix that enables a unit, or advice for a job or for the host's setup."""
     if unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
         return Fix.advice(f"copy {unit.file} to /etc/systemd/system, and enable the unit there")
     if not _is_ordinary_unit(unit, facts):
         return console_advice("enable", unit.name)
     if unit.enabled in _ENABLED_BY_INSTALL_SECTION:
         return enable_units(unit.name)
+    if unit.sub == "exited":
+        return Fix.advice(
+            f"if {unit.name} is safe to repeat at every boot, give it WantedBy=multi-user.target "
+            "and enable it; otherwise stop it"
+        )
     return add_to_boot(unit.name)
 
 

@@ -52,7 +52,7 @@ from blackstart.model.hosts.units import (
 )
 from blackstart.model.repairs.journal import persist_journal
 from blackstart.model.repairs.permissions import make_executable
-from blackstart.model.repairs.units import disable_units, enable_linger, enable_units, unmask_units
+from blackstart.model.repairs.units import enable_linger, enable_units, unmask_units
 from blackstart.predict.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
 from blackstart.predict.graph.failures import shared_failure_domains
 
@@ -86,7 +86,6 @@ __all__ = [
     "container_inputs_from_tmpfs",
     "create_path_at_boot_fix",
     "directories_lost_at_boot",
-    "disable_units",
     "enable_linger",
     "enable_units",
     "expect_no_ordering_cycle",

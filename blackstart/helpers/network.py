@@ -33,7 +33,6 @@ from blackstart.model.network.vlans import (
 )
 from blackstart.model.outages.subjects import hosts_with_ssh_login
 from blackstart.model.repairs.drop_ins import retry_start
-from blackstart.model.repairs.firewalld import save_firewalld_opening
 from blackstart.model.repairs.network import enable_wait_online
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind, persist_sysctl_fix
 from blackstart.model.site.virtual_addresses import virtual_addresses_of
@@ -65,7 +64,6 @@ __all__ = [
     "possible_addresses_of_name",
     "retry_start",
     "save_firewall_rules_fixes",
-    "save_firewalld_opening",
     "save_wireguard_peer_fix",
     "units_creating_interface",
     "virtual_addresses_of",

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from shlex import join, quote
+from shlex import quote
 
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix
 
 OPEN_PORT = FixKind("firewalld-open-port", Proof.CASE)
 MASQUERADE = FixKind("firewalld-masquerade", Proof.CASE)
-SAVE_OPENING = FixKind("firewalld-save-opening", Proof.CASE)
 
 
 def _add(kind: FixKind, zone: str, option: str) -> Fix:
@@ -30,11 +29,3 @@ def open_port(zone: str, ports: str, protocol: str, source: str = "") -> Fix:
 def masquerade(zone: str) -> Fix:
     """Return the fix that masquerades the IPv4 traffic which leaves through a zone."""
     return _add(MASQUERADE, zone, "--add-masquerade")
-
-
-def save_firewalld_opening(opening: str) -> Fix:
-    """Return the fix that saves one of ``unsaved_firewalld_openings``. A forward gets advice."""
-    zone, _, item = opening.removeprefix("--zone=").partition(" --add-")
-    if item.startswith(("port=", "service=")):
-        return SAVE_OPENING.fix(f"firewall-cmd --permanent {join(opening.split())}")
-    return Fix.advice(f"add {item} to the permanent configuration of firewalld's zone {zone}")

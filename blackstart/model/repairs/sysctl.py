@@ -24,7 +24,7 @@ def allow_nonlocal_bind(version: int = 4) -> Fix:
 def persist_sysctl_fix(name: str, value: str, *, loses_filter: bool = False) -> Fix:
     """Return the fix for IPv4 forwarding or nonlocal binds, and advice for any other sysctl.
 
-    ``loses_filter`` says that a boot also loses firewall rules for forwarded packets.
+    ``loses_filter`` says that a boot may also lose firewall rules for forwarded packets.
     """
     dotted = name.replace("/", ".")
     advice = f"put '{name} = {value}' in a file in /etc/sysctl.d"
@@ -32,7 +32,7 @@ def persist_sysctl_fix(name: str, value: str, *, loses_filter: bool = False) -> 
         advice += ", but first give accept_ra = 2 to each interface on which the kernel accepts "
         advice += "router advertisements, or it loses its IPv6 route and address"
     if "forward" in name and loses_filter:
-        return Fix.advice(f"save the firewall's forwarding rules, and only then {advice}")
+        return Fix.advice(f"save any firewall rules for forwarding, and only then {advice}")
     fixes = {
         ("net.ipv4.ip_forward", "1"): _set_sysctl(IP_FORWARD, "net.ipv4.ip_forward = 1"),
         ("net.ipv4.ip_nonlocal_bind", "1"): allow_nonlocal_bind(4),

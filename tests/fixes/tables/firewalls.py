@@ -32,10 +32,12 @@ FIREWALLD = Group(
     cases=[
         Case(
             name="unsaved-port-and-service",
-            kinds=[firewalld.SAVE_OPENING],
+            advice="permanent configuration",
             setup="serve web 80; serve wiki 8080",
             breaks="firewall-cmd --add-service=http; firewall-cmd --add-port=8080/tcp",
             finding=Check("firewall_lets_the_same_in"),
+            manual_repair="firewall-cmd --permanent --add-service=http; "
+            "firewall-cmd --permanent --add-port=8080/tcp",
             request="get home:80; get home:8080",
         ),
         Case(

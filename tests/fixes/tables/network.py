@@ -42,30 +42,10 @@ NETWORK_MANAGER = Group(
     setup=PROFILES,
     cases=[
         Case(
-            name="unsaved-address",
-            kinds=[network.SAVE_ADDRESS],
-            breaks="""
-                ip address add 192.0.2.53/24 dev eth0
-                serve bound 192.0.2.53:8053 Restart=always RestartSec=3
-            """,
-            finding=Check("addresses_in_use_are_configured"),
-            request="get 192.0.2.53:8053",
-        ),
-        Case(
-            name="no-autoconnect",
-            kinds=[network.AUTOCONNECT],
-            breaks="nmcli connection modify guests autoconnect no",
-            finding=Check("interface_that_is_up_comes_up_again"),
-            request="ssh home curl -fsm2 10.1.0.1:8080",
-        ),
-        Case(
-            name="masked-wait-online",
+            name="disabled-wait-online",
             kinds=[network.WAIT_ONLINE],
             setup=ONLINE_SERVICE,
-            breaks="""
-                systemctl disable --now NetworkManager-wait-online
-                systemctl mask NetworkManager-wait-online
-            """,
+            breaks="systemctl disable --now NetworkManager-wait-online",
             finding=Check("services_wait_for_the_network"),
             request="get home:8081; ssh home systemctl is-active NetworkManager-wait-online",
         ),
@@ -85,12 +65,10 @@ NETWORK_MANAGER = Group(
         ),
         Case(
             name="lost-backup-default-route",
-            kinds=[network.RESTORE_ROUTE, network.RESTORE_RULE],
+            kinds=[network.RESTORE_ROUTE],
             breaks="""
                 ip route add default via 198.51.100.1 metric 200
                 ip route add 203.0.113.0/28 via 198.51.100.2
-                ip route add 198.51.100.0/24 dev eth1 table 7
-                ip rule add priority 70 from 198.51.100.0/25 table 7
             """,
             finding=Loss("route default via 198.51.100.1 on"),
             request="""
@@ -100,12 +78,11 @@ NETWORK_MANAGER = Group(
             """,
         ),
         Case(
-            name="lost-ipv6-policy-and-default-route",
-            kinds=[network.RESTORE_ROUTE, network.RESTORE_RULE],
+            name="lost-ipv6-default-route",
+            kinds=[network.RESTORE_ROUTE],
             breaks="""
                 ip -6 route add default dev eth1
-                ip -6 route add 2001:db8:7::/64 via 2001:db8:1::2 table 7
-                ip -6 rule add priority 70 from 2001:db8:1::10 table 7
+                ip -6 route add 2001:db8:7::/64 via 2001:db8:1::2
             """,
             finding=Loss("route default on eth1"),
             request="ssh home busybox ping -c1 -W2 -I 2001:db8:1::10 2001:db8:7::1",

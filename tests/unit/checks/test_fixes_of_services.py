@@ -8,9 +8,11 @@ import pytest
 
 from blackstart.errors import Found
 from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.fixes import is_repair
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import answers, ask, checks, saying
-from tests.support.invariants.drill_evidence import site
+from tests.support.checks.look_files import _host
+from tests.support.invariants.drill_evidence import seen, site
 
 
 def fix(check: str, facts: HostBootFacts) -> str:
@@ -23,7 +25,7 @@ def fix(check: str, facts: HostBootFacts) -> str:
     ("compose", "removed", "command"),
     [
         ("2.29.1", False, "add restart: unless-stopped to the Compose file"),
-        ("", False, "docker update --restart unless-stopped app"),
+        ("", False, "a job, which Docker would repeat endlessly"),
         ("", True, "instead of --rm"),
     ],
 )
@@ -53,3 +55,42 @@ def test_masked_unit_check_fails_for_libvirtd_only_on_a_host_with_autostart_gues
     masked = saying("unit_files", *answers()["unit_files"].lines, "libvirtd.service masked")
     facts = saying("files", *links).model_copy(update={"unit_file_states": masked.unit_file_states})
     assert ask("no_needed_unit_is_masked", facts, host="nas").verdict == right
+
+
+@pytest.mark.parametrize(("sub", "expected"), [("running", True), ("exited", False)])
+def test_finished_job_is_not_added_to_the_boot(sub, expected):
+    facts = _host({"systemd": f"a.service {sub} static FragmentPath=/etc/systemd/system/a.service"})
+    assert is_repair(fix("what_runs_is_enabled", facts)) is expected
+
+
+@pytest.mark.parametrize(
+    ("check", "fact", "value"),
+    [
+        ("routing_is_written", "ip_forwarding", "unwritten"),
+        ("firewall_lets_the_same_in", "unsaved_firewalld_openings", ("--add-port=80/tcp",)),
+        ("no_stopped_service_takes_a_port", "unit_file_states", {"lighttpd.service": "enabled"}),
+    ],
+)
+def test_change_that_depends_on_unread_configuration_is_advice(check, fact, value):
+    facts = _host({"systemd": "nginx.service running enabled"})
+    assert not is_repair(fix(check, facts.model_copy(update={fact: seen(value, "test")})))
+
+
+@pytest.mark.parametrize(
+    ("state", "has_link", "expected"),
+    [("disabled", True, True), ("disabled", False, False), ("masked", True, False)],
+)
+def test_wait_online_is_enabled_only_if_it_can_finish(state, has_link, expected):
+    units = "systemd-networkd.service running enabled\n"
+    units += "app.service running enabled After=network-online.target"
+    facts = _host({"systemd": units})
+    nic = facts.nics.value[0].model_copy(update={"up": has_link, "addresses": ("192.0.2.10",)})
+    config = facts.ifupdown_interfaces.value[0].model_copy(update={"name": nic.name, "auto": True})
+    values = {
+        "nics": (nic,),
+        "ifupdown_interfaces": (),
+        "networkd_and_nm_interfaces": (config,),
+        "unit_file_states": {"systemd-networkd-wait-online.service": state},
+    }
+    facts = facts.model_copy(update={name: seen(value, "test") for name, value in values.items()})
+    assert is_repair(fix("services_wait_for_the_network", facts)) is expected

@@ -59,10 +59,14 @@ def address_fix(state: HostState, name: str, address: str) -> Fix:
         for text, other in (state.addresses.value or {}).items()
         if other.name != name or (other.dynamic and "." in text)
     )
+    # A new network would add a route, and a new IPv6 address becomes the source of connections.
+    networks = {ip_interface(text).network for text in _addresses_on(state, name) if "." in text}
+    is_secondary = ip_interface(address).network in networks
+    is_safe = is_secondary and not network.competes_with(address, rivals)
     note = f"add {address} to {configuration_of(state, name)}"
     if not _addresses_on(state, name):
         note = "" if link.is_automatic else f"{link.profile} lacks the line 'auto {name}'"
-    elif (uuid := _dedicated_profile(state, name)) and not network.competes_with(address, rivals):
+    elif is_safe and (uuid := _dedicated_profile(state, name)):
         return network.restore_address(uuid, name, address)
     elif link.manager == "ifupdown":
         note = f"give {address} a stanza in {link.profile}; that of an alias, such as {name}:1, "
@@ -80,7 +84,7 @@ def route_fix(before: HostState, after: HostState, key: str) -> Fix:
         for other in others
         if any(_needs(entry, other) for entry in entries)
     ]
-    related.sort(key=lambda entry: (entry.is_rule, -ip_network(entry.network, False).prefixlen))
+    related.sort(key=lambda entry: -ip_network(entry.network, False).prefixlen)
     fixes = [_restore_entry(after, entry) for entry in related]
     if fixes and all(fixes):
         return chain(*fixes)
@@ -109,19 +113,13 @@ def _contains(outer: str, inner: str) -> bool:
 
 
 def _restore_entry(state: HostState, entry: RoutingEntry) -> str:
-    """Return the fix for a plain route or a rule by source, or nothing."""
-    if entry.options or (entry.table and not entry.table.isdecimal()):  # only ip(8) knows names
+    """Return the fix for a plain route of the main table, or nothing.
+
+    Another table may have had routes that a state omits, such as copies of the kernel's routes.
+    """
+    if entry.options or entry.table or entry.is_rule:
         return ""
-    addresses = state.addresses.value or {}
-    if entry.is_rule:
-        names = {
-            link.name
-            for text, link in addresses.items()
-            if _contains(entry.network, text.partition("/")[0]) and _contains(text, entry.network)
-        }
-        uuid = _dedicated_profile(state, names.pop()) if len(names) == 1 else ""
-        return uuid and network.restore_rule(uuid, entry)
-    is_local = not entry.table and any(_contains(text, entry.network) for text in addresses)
+    is_local = any(_contains(text, entry.network) for text in state.addresses.value or ())
     is_usable = _has_next_hop(entry, _addresses_on(state, entry.interface))
     if is_local or not is_usable or _displaces_route(state, entry):
         return ""

@@ -20,8 +20,8 @@ _PLAIN_RULE = re.compile(
     r"( ct state (\{[^}]*\}|\S+))? accept"
 )
 """Matches a rule that depends only on the port and the source."""
-_RESTRICTS = re.compile(r"\b(drop|reject|goto)\b")
-"""Matches a rule of firewalld that blocks clients, or assigns them to a zone."""
+_RESTRICTS = re.compile(r"(?i)\b(drop|reject|goto)\b")
+"""Matches a rule that blocks clients, or assigns them to a zone."""
 
 
 def opens_port(rule: str, port: int, protocol: str) -> bool:
@@ -54,7 +54,6 @@ def _firewalld_fix(old: FirewallState, new: FirewallState, chain: str, rule: str
     has_lost_restriction = any(
         _RESTRICTS.search(other) and other not in new.chains.get(name, ())
         for name, rules in old.chains.items()
-        if " firewalld " in name
         for other in rules
     )
     # A zone that has lost its interfaces has no chains, and then no rule would help.

@@ -73,12 +73,13 @@ def test_route_of_an_earlier_format_gets_advice():
     assert not is_repair(fix)
 
 
-def test_rule_is_restored_after_its_table_or_not_at_all():
-    route = BACKUP | {"table": "7"}
-    (fix,) = fixes(host(route, rules=[RULE]))
-    assert fix.data.kinds == ("nm-restore-route", "nm-restore-rule")
-    exception = {"type": "throw", "dst": "192.0.2.0/24", "table": "7"}
-    assert {*map(is_repair, fixes(host(route, exception, rules=[RULE])))} == {False}
+def test_policy_routing_gets_advice():
+    assert {*map(is_repair, fixes(host(BACKUP | {"table": "7"}, rules=[RULE])))} == {False}
+
+
+@pytest.mark.parametrize("address", ["2001:db8::53/64", "10.7.0.53/24"])
+def test_address_that_would_change_outgoing_traffic_gets_advice(address):
+    assert not is_repair(address_fix(host(), "eth1", address))
 
 
 @pytest.mark.parametrize(

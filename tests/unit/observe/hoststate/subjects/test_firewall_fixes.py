@@ -7,7 +7,6 @@ import pytest
 
 from blackstart.checking.unsaved import save_firewall_rules_fixes
 from blackstart.model.hosts.unsaved import UnsavedFirewallRule
-from blackstart.model.repairs.firewalld import save_firewalld_opening
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
@@ -140,15 +139,20 @@ def test_only_firewalld_gets_a_fix_and_it_admits_no_other_client(chain, rule, st
     assert is_repair(fix) is ("--permanent" in start)
 
 
-def test_port_is_not_opened_without_its_lost_exception():
-    chain, rule = f"{ZONE}_allow", "tcp dport 80 accept"
-    old = FirewallState(chains={chain: (rule,), f"{ZONE}_deny": ("ip saddr 10.0.0.0/8 drop",)})
-    assert not is_repair(lost_rule_fix(old, FirewallState(chains={ZONE: ()}), chain, rule))
-
-
-def test_port_forward_is_not_saved_because_it_may_redirect_the_login():
-    forward = "--zone=public --add-forward-port=port=22:proto=tcp:toport=2222:toaddr="
-    assert not save_firewalld_opening(forward).data.commands
+@pytest.mark.parametrize(
+    ("chain", "rule"), [(f"{ZONE}_allow", "tcp dport 80 accept"), (f"{NAT_ZONE}_allow", MASQUERADE)]
+)
+@pytest.mark.parametrize(
+    "exception",
+    [
+        {f"{ZONE}_deny": ("ip saddr 10.0.0.0/8 drop",)},
+        {"iptables filter guests": ("-s 10.0.0.0/8 -j DROP",)},
+    ],
+)
+def test_rule_is_not_restored_without_its_lost_exception(chain, rule, exception):
+    old = FirewallState(chains={chain: (rule,), **exception})
+    new = FirewallState(chains={ZONE: (), NAT_ZONE: ()})
+    assert not is_repair(lost_rule_fix(old, new, chain, rule))
 
 
 def test_lost_rules_of_a_chain_share_advice_that_keeps_their_order():
