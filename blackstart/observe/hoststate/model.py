@@ -161,7 +161,8 @@ class SystemdState(Record):
     ``units`` are the loaded units, and ``installed`` the names of all unit files. The conditions of
     some cannot hold again: they run in the ``first_boot_only``, or are ``stamped`` by a file.
     ``packages`` has the Debian package of each unit's file. The commands or the ordering of the
-    ``setup_units`` show that they set up the network, a firewall, sysctls or mounts.
+    ``setup_units`` show that they set up the network, a firewall, sysctls or mounts. The
+    ``pre_start_units`` run a script of the owner before each start.
     """
 
     state: str
@@ -173,6 +174,7 @@ class SystemdState(Record):
     stamped: tuple[str, ...] = ()
     packages: dict[str, str] = {}
     setup_units: tuple[str, ...] = ()
+    pre_start_units: tuple[str, ...] = ()
 
     @property
     def triggers(self) -> dict[str, str]:

@@ -16,6 +16,10 @@ def system_units(state: HostState) -> dict[str, SystemdUnit]:
     return state.units.value.units if state.units.value else {}
 
 
+def _template_of(unit: str) -> str:
+    return re.sub(r"@.*\.", "@.", unit)
+
+
 def is_ordinary_in(name: str, *states: HostState) -> bool:
     """Return whether a unit, and each that it triggers, is an ordinary service in all states."""
     names, setup_units = {name}, set[str]()
@@ -23,7 +27,7 @@ def is_ordinary_in(name: str, *states: HostState) -> bool:
         setup_units.update(systemd.setup_units)
         if name in systemd.units:
             names.update(systemd.units[name].triggers)
-    templates = {re.sub(r"@.*\.", "@.", unit) for unit in names}
+    templates = set(map(_template_of, names))
     return all(map(is_ordinary, names)) and setup_units.isdisjoint(names | templates)
 
 
@@ -48,6 +52,9 @@ def retry_fix(service: str, before: HostState, after: HostState) -> Fix:
     old, new = system_units(before).get(service), system_units(after).get(service)
     if old is None or new is None or not is_ordinary_in(service, before, after):
         return retry_start(service)
+    pre_start_units = after.units.value.pre_start_units if after.units.value else ()
+    if service in pre_start_units or _template_of(service) in pre_start_units:
+        return retry_start(service)  # each attempt would repeat the script
     is_scheduled = any(
         service in unit.triggers and not name.endswith(".socket")
         for name, unit in system_units(after).items()

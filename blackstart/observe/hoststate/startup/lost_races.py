@@ -220,6 +220,8 @@ class BootRaceAnalysis:
         if mount is None or mount.file not in ("generated", "enabled") or not mount.wanted_by:
             return None
         is_docker = problem.owner.removeprefix("container ") in (before.containers.value or {})
+        if is_docker and "remote-fs.target" in mount.wanted_by:
+            return None  # the mount may need a container, such as a name server or a VPN
         order = self._start_after(
             "docker.service" if is_docker else problem.owner, mount_unit(point)
         )

@@ -71,6 +71,7 @@ SESSIONS = re.compile(
     r"|.*@\d+-(\d|.*:).*\.service"
 )
 """Matches units of login sessions, single socket connections, snap revisions and faults."""
+_SERVICE_FILE = re.compile(r"/system/([^/ ]+\.service)")
 _ENABLED = ("enabled", "enabled-runtime", "generated")
 _BOOT_TARGETS = {"multi-user.target", "default.target", "sockets.target", "timers.target"}
 _ON_REQUEST = {"network-online.target", "time-sync.target", "time-set.target"}
@@ -165,7 +166,7 @@ def _parse_packages(text: str) -> dict[str, str]:
 
 def _parse_setup_units(files: str, units: Sequence[Mapping[str, str]]) -> tuple[str, ...]:
     """Return the services that have a setup command in one of ``files``, or are ordered early."""
-    names = set(re.findall(r"/system/([^/ ]+\.service)", files))
+    names = set(_SERVICE_FILE.findall(files))
     for unit in units:
         if unit["Id"].endswith(".service") and sets_up_host((), listed_units(unit, "Before")):
             names.add(unit["Id"])
@@ -188,6 +189,7 @@ def _parse_units(lines: Lines) -> SystemdState:
         first_boot_only=tuple(manager.get("FirstBootOnly", "").split()),
         stamped=tuple(manager.get("Stamped", "").split()),
         packages=_parse_packages(manager.get("Packages", "")),
+        pre_start_units=tuple(_SERVICE_FILE.findall(manager.get("PreStartFiles", ""))),
         setup_units=_parse_setup_units(manager.get("SetupFiles", ""), shown),
         units={
             it["Id"]: _parse_unit(it, clock)

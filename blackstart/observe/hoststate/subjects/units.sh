@@ -9,17 +9,20 @@ lists=$(grep -lsE 'systemd|invoke-rc' /var/lib/dpkg/info/*.p*rm | sed -n 's/[a-z
     printf 'Packages=%s\n' "$(LC_ALL=C grep -sHE '/systemd/system/[^/]+\.(service|socket|timer|path)$' $lists | tr '\n' ' ')"
 
 #: setup_units
-# Commands may contain secrets, so only file names are printed. Scripts elsewhere may be on a dead share.
+# Commands may contain secrets, so only file names are printed. Scripts elsewhere may be on a dead share,
+# so one that runs before or after a service counts without being read.
 setup=@SETUP_COMMAND@
 set -- /etc/systemd/system/*.service /etc/systemd/system/*.service.d/*.conf
 printf 'SetupFiles=%s\n' "$({
     grep -lsE "^(Exec|[[:space:]])[^#]*($setup)" "$@"
-    grep -sHoE '^Exec[A-Za-z]+=[-+!@:]*([a-z/]*sh )?/(usr/local|etc|root)/[^ ]+' "$@" |
+    grep -lsE '^Exec[A-Za-z]+(Pre|Post)=[-+!@:]*([a-z/]*sh )?/(home|srv|mnt|media|var)/' "$@"
+    grep -sHoE '^Exec[A-Za-z]+=[-+!@:]*([a-z/]*sh )?/(usr/local|etc|root|opt)/[^ ]+' "$@" |
         while IFS=: read -r file command; do
             script=${command##* }; script=/${script#*/}
             [ -f "$script" ] && grep -qsIE "^[^#]*($setup)" "$script" && printf '%s\n' "$file"
         done
 } | tr '\n' ' ')"
+printf 'PreStartFiles=%s\n' "$(grep -lsE '^ExecStartPre=[-+!@:]*([^ ]*sh( |$)|/(usr/local|etc|root|opt)/)' "$@" | tr '\n' ' ')"
 
 #: units
 [ -d /run/systemd/system ] || { echo Systemd=no; echo 'unknown the system does not run systemd'; exit 0; }

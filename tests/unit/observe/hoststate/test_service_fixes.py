@@ -99,11 +99,11 @@ def test_setup_unit_is_recognised_by_its_commands(tmp_path, command, is_setup, i
         "setup_units", SETUP_COMMAND=shlex.quote(SETUP_COMMAND)
     )
     script = script.replace("/etc/systemd/system", str(directory))
-    script = script.replace("/(usr/local|etc|root)", str(tmp_path))
+    script = script.replace("/(usr/local|etc|root|opt)", str(tmp_path))
     output = subprocess.check_output(["sh", "-c", script], text=True)
     early = ("Id=early.service", "LoadState=loaded", "ActiveState=active", "SubState=exited")
     lines = (
-        output.strip(),
+        *output.splitlines(),
         "Now=1",
         "SystemState=running",
         "",
@@ -168,3 +168,20 @@ def test_stored_command_for_a_crontab_is_not_printed():
         for obstacles in ({}, {"cron rejects the file's owner": "chown root /etc/crontab"})
     )
     assert "chown" not in fix_of_loss(had, has)
+
+
+@pytest.mark.parametrize(
+    ("command", "is_retried"),
+    [("/bin/sleep 1", True), ("sh -c rotate", False), ("/opt/dump", False), ("/srv/dump", False)],
+)
+def test_retry_does_not_repeat_a_script_that_precedes_the_start(tmp_path, command, is_retried):
+    (tmp_path / "system").mkdir()
+    (tmp_path / "system" / APP).write_text(f"ExecStartPre={command}\n")
+    script = ShellScriptFile(units_topic.__file__)(
+        "setup_units", SETUP_COMMAND=shlex.quote(SETUP_COMMAND)
+    ).replace("/etc/systemd", str(tmp_path))
+    lines = subprocess.check_output(["sh", "-c", script], text=True).splitlines()
+    lines += ["Now=1", "SystemState=running", "", f"Id={APP}", "LoadState=loaded"]
+    lines += ["ActiveState=failed", "SubState=failed", "Restart=no"]
+    before, after = state(**units({APP: unit()})), state(units=parse(units_topic.UNITS, *lines))
+    assert bool(retry_fix(APP, before, after).data.commands) is is_retried

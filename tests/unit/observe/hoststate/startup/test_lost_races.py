@@ -4,6 +4,8 @@ import pytest
 
 from blackstart.model.hosts.races import NETWORK
 from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.hoststate.startup.lost_races import (
     BootRaceAnalysis,
     read_lost_races,
@@ -11,13 +13,14 @@ from blackstart.observe.hoststate.startup.lost_races import (
 )
 from blackstart.observe.hoststate.startup.timeline import parse_timeline
 from tests.support.states.behaviour_states import APP, NOW, connected, host, service
+from tests.support.states.host_states import state as host_state
 from tests.support.states.startup_states import DISK, DNS, REDIS, VPN, journal, ordering, server
-from tests.support.states.subject_cases import engines
+from tests.support.states.subject_cases import engines, unit, units
 
 REFUSED = "app: could not connect to Redis at 127.0.0.1:6379: Connection refused"
 NO_NAME = "app: error: Temporary failure in name resolution"
 FAILED = [(APP, "started", 10), (APP, "failed", 15)]
-LATE = [(unit, "started", 55) for unit in (REDIS, VPN, DNS, DISK)]
+LATE = [(name, "started", 55) for name in (REDIS, VPN, DNS, DISK)]
 LATE += [("network-online.target", "started", 30)]
 
 
@@ -136,3 +139,19 @@ def test_refused_connection_to_a_container_is_a_boot_race_unless_ip_changed_or_e
     timeline = parse_timeline(journal((APP, "started", NOW - 100)), after)
     assert result.losses
     assert bool(BootRaceAnalysis(result, timeline, ordering({})).lost_races()) is is_blamed
+
+
+@pytest.mark.parametrize(("target", "has_fix"), [("local-fs", True), ("remote-fs", False)])
+def test_docker_does_not_wait_for_a_network_mount_that_may_need_a_container(target, has_fix):
+    state = host_state(
+        **units({DISK: unit("active", "mounted", "generated", wanted_by=(f"{target}.target",))}),
+        mounts=server().mounts.value,
+        containers={"web": ContainerState(name="web", image="", image_id="", status="running")},
+    )
+    analysis = BootRaceAnalysis(
+        assess("nas", state, state), parse_timeline([], state), ordering({"docker.service": ""})
+    )
+    problem = StateRegression(
+        part="directories", text="empty", owner="container web", needs=("path /srv/data",)
+    )
+    assert bool(analysis._explain_late_mount(problem)) is has_fix
