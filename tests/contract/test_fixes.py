@@ -63,7 +63,7 @@ OF_HOSTS: dict[str, set[str]] = {
     "dracut": {"--force", "--kver"},
     "firewall-cmd": {
         *("--permanent", "--zone", "--add-port", "--add-service", "--add-source-port"),
-        "--add-forward-port",
+        *("--add-forward-port", "--list-all-zones"),
     },
     "grub-set-default": set(),
     "grubby": {"--set-default"},
