@@ -7,6 +7,7 @@
 - ``snapshots/``: the facts of a whole site at one time.
 - ``faults/``: the parameters, changes and undo actions of faults.
 - ``outages/``: what goes down, in which order it returns, and when.
+- ``repairs/``: the builders of the commands that fixes suggest.
 - ``results/``: verdicts, findings, causes and fixes.
 - ``values/``: durations, versions, IP addresses, and facts that may be unknown.
 """

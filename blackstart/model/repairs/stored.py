@@ -13,7 +13,7 @@ from blackstart.model.results.fixes import INSPECT, split_fix
 WITHDRAWN = "the command of an earlier version was withdrawn; verify again for the current advice"
 
 _HARMLESS = re.compile(
-    r"systemctl (--user )?(enable|start|restart|unmask|add-wants|reset-failed|daemon-reload|edit)\b"
+    r"systemctl( --user)? (enable|start|restart|unmask|add-wants|reset-failed|daemon-reload|edit)\b"
     r"|(docker|podman) (start|restart|update --restart)|loginctl enable-linger |apt(-get)? update"
     r"|(qm|pct|incus|virsh( -c \S+)?) (start|resume|autostart) |(qm|pct) set \d+ --onboot 1$"
     r"|incus config set .* boot\.autostart=true$|.*kubectl .*uncordon "
