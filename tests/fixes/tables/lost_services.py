@@ -103,9 +103,13 @@ LATE_PROVIDERS = Group(
             setup=r"""
                 printf '%s\n' '[Install]' WantedBy=default.target '[Service]' \
                     'ExecStart=busybox httpd -f -p 8086 -h /srv/www' >/etc/systemd/user/feed.service
-                systemctl --global enable feed; loginctl enable-linger admin
+                loginctl enable-linger admin
             """,
-            breaks_later="systemctl --global disable feed",
+            breaks="""
+                systemctl start user@$(id -u admin)
+                runuser -u admin -- env XDG_RUNTIME_DIR=/run/user/$(id -u admin) \
+                    systemctl --user start feed
+            """,
             finding=Loss("admin/feed.service"),
             request="get home:8086",
         ),
