@@ -31,6 +31,12 @@ def is_ordinary_in(name: str, *states: HostState) -> bool:
     return all(map(is_ordinary, names)) and setup_units.isdisjoint(names | templates)
 
 
+def has_pre_start_script(service: str, state: HostState) -> bool:
+    """Return whether each attempt to start a service would repeat a script of the owner."""
+    names = state.units.value.pre_start_units if state.units.value else ()
+    return service in names or _template_of(service) in names
+
+
 def restart_fix(owner: str, before: HostState, after: HostState) -> Fix:
     """Return the fix that restarts a unit of the system or of a user, or ``container KEY``."""
     comparison = HostStateChangesBuilder(before, after)
@@ -52,9 +58,8 @@ def retry_fix(service: str, before: HostState, after: HostState) -> Fix:
     old, new = system_units(before).get(service), system_units(after).get(service)
     if old is None or new is None or not is_ordinary_in(service, before, after):
         return retry_start(service)
-    pre_start_units = after.units.value.pre_start_units if after.units.value else ()
-    if service in pre_start_units or _template_of(service) in pre_start_units:
-        return retry_start(service)  # each attempt would repeat the script
+    if has_pre_start_script(service, after):
+        return retry_start(service)
     is_scheduled = any(
         service in unit.triggers and not name.endswith(".socket")
         for name, unit in system_units(after).items()

@@ -24,7 +24,7 @@ from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
-from blackstart.observe.hoststate.service_fixes import is_ordinary_in
+from blackstart.observe.hoststate.service_fixes import has_pre_start_script, is_ordinary_in
 from blackstart.observe.hoststate.startup import dependencies
 from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
@@ -104,6 +104,9 @@ class StartupRaceHostFacts:
             managers=self._managers,
             containers=self._containers,
             setup_units=frozenset(name for name in units if not is_ordinary_in(name, self.state)),
+            pre_start_units=frozenset(
+                name for name in units if has_pre_start_script(name, self.state)
+            ),
             oneshots=oneshots,
             gaps=(*self._gaps(unheld), *self._weak_orderings(uses, providers)),
             helpers=frozenset(name for name in oneshots if not units[name].local),
