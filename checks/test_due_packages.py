@@ -276,7 +276,7 @@ def test_upgrade_downgrades_nothing(host: str, pending_upgrades: HostDues) -> No
         f"the upgrade would downgrade {abbreviate_names(f'{it.name} to {it.new}' for it in older)}",
         evidence=source,
         fix="correct the package pin or the priority of the source; until then, "
-        + _hold_advice(plan, (it.name for it in older)),
+        + _hold_advice(plan, (package.name for package in older)),
     )
 
 
@@ -521,7 +521,9 @@ def test_due_kernel_has_the_modules_in_use(
         "which is in use now",
         evidence=source,
         fix=f"keep booting {now} until a new kernel has the module: "
-        + _hold_advice(plan, (it.name for it in plan.incoming if it.kernel == release)),
+        + _hold_advice(
+            plan, (package.name for package in plan.incoming if package.kernel == release)
+        ),
     )
     if unsure := [name for name, package in needs.items() if package is None]:
         raise Unproven(

@@ -120,6 +120,7 @@ def _judge_result(
 ) -> tuple[list[Judgement], HostStateDiff]:
     """Judge one host, without the losses that are ``reported`` with another."""
     host = result.host
+    result = result.with_warnings_for_login(inventory)
     results = result.brief_results(Verdict.UNPROVEN if twin else Verdict.FAIL)
     if results:
         own = [

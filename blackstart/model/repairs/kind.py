@@ -26,19 +26,15 @@ class FixKind:
 
     Attributes:
         source: For ``Proof.VENDOR_SOURCE``, the repository and file that implement the call.
-        saves_live_state: Whether it copies from the running system.
     """
 
     name: str
     proof: Proof
     effect: FixEffect = FixEffect.PERSISTENT
     source: str = ""
-    saves_live_state: bool = False
 
     def fix(self, *commands: str, note: str = "", needs_root: bool = True) -> Fix:
         """Return a fix of this kind. Each command runs only if the previous one has succeeded."""
         steps = tuple(FixCommand(text, needs_root) for text in commands)
-        data = FixData(
-            self.effect, steps, kinds=(self.name,), saves_live_state=self.saves_live_state
-        )
+        data = FixData(self.effect, steps, kinds=(self.name,))
         return Fix(data).with_note(note)

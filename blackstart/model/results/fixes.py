@@ -63,7 +63,6 @@ class FixData:
         preface: What the owner must read or do first. Such a line cannot be pasted.
         note: An instruction or remark, printed as a shell comment after any commands.
         kinds: The names of the ``FixKind`` of each change.
-        saves_live_state: Whether it copies from the running system, so a reboot makes it useless.
     """
 
     effect: FixEffect = FixEffect.ADVICE
@@ -72,7 +71,6 @@ class FixData:
     preface: str = ""
     note: str = ""
     kinds: tuple[str, ...] = ()
-    saves_live_state: bool = False
 
     @property
     def command_line(self) -> str:
@@ -195,7 +193,6 @@ def _combine(fixes: Sequence[Fix], *, is_independent: bool) -> Fix:
             common_host,
             note=_join_notes(notes),
             kinds=tuple(dict.fromkeys(kind for part in parts for kind in part.kinds)),
-            saves_live_state=any(part.saves_live_state for part in parts),
         )
     )
 

@@ -10,6 +10,7 @@ from typing import Literal
 
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
+from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
@@ -161,6 +162,14 @@ class RecoveryAssessment:
             (problem, RecoveryPendingReason.UNREAD) for problem in self.unread if not problem.final
         )
         return [*((loss.problem, loss.status) for loss in self.losses), *unread]
+
+    def with_warnings_for_login(self, inventory: Inventory) -> RecoveryAssessment:
+        """Add sudo to the fixes of the warnings, if the host's login is not root."""
+        warnings = (
+            problem.model_copy(update={"fix": for_login_of(self.host, inventory, problem.fix)})
+            for problem in self.warnings
+        )
+        return replace(self, warnings=tuple(warnings))
 
     def sample(self, began: float, at: float, *, has_retried: bool) -> RecoverySample:
         """Return this comparison as one read of a wait."""

@@ -153,15 +153,12 @@ def _predicting_checks(loss: CauseWithRegressions, result: RecoveryAssessment) -
 
 
 def _diagnosis_of(check: FailedCheck, *, is_explained: bool) -> _ServiceFailureDiagnosis:
-    """Repeat a check's fix, unless it saves a state that is gone by now.
-
-    A fix without data was stored by an earlier version, and may have been withdrawn.
-    """
+    """Repeat a check's fix, unless an earlier version has stored it without its data."""
     cause = f"the check {check.name} had failed"
     if is_explained:
         return _ServiceFailureDiagnosis(cause)
-    is_usable = isinstance(check.fix, Fix) and not check.fix.data.saves_live_state
-    return _ServiceFailureDiagnosis(f"{cause}: {check.problem}", check.fix if is_usable else "")
+    fix = check.fix if isinstance(check.fix, Fix) else ""
+    return _ServiceFailureDiagnosis(f"{cause}: {check.problem}", fix)
 
 
 def _holder_of(port: str, listener: ListeningPort, state: HostState) -> str:

@@ -267,7 +267,7 @@ class HostObserver:
             return  # a drill has booted the host again since that reboot
         budget_s = boot_budget_s(self.inventory, result.host)
         boot = judge_boot(
-            result,
+            result.with_warnings_for_login(self.inventory),
             self.boot,
             good,
             clean=comparer.previous.clean,

@@ -1,10 +1,13 @@
 """From two states to a host's verdict: unread parts, ``tolerate:`` entries and the table."""
 
 import re
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.model.repairs.units import enable_units
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate import logs
@@ -29,6 +32,12 @@ FAILS, LACKS = (
     unknown_fact("test", "exit 1"),
     StateReadError.unavailable("no Python").as_part("test"),
 )
+
+
+def test_fix_of_a_warning_has_sudo_for_another_login():
+    result = replace(assess("nas", WELL, WELL), warnings=(problem("units", fix=enable_units("a")),))
+    inventory = SimpleNamespace(nodes={"nas"}, ssh_of=lambda _: SimpleNamespace(user="admin"))
+    assert result.with_warnings_for_login(inventory).warnings[0].fix == "sudo systemctl enable a"
 
 
 def problem(part, subject="", **fields):

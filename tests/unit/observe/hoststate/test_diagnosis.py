@@ -4,7 +4,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
 from blackstart.observe.hoststate.assessment import assess
@@ -29,7 +28,6 @@ from tests.support.states.host_states import address, database, page
 from tests.support.states.subject_cases import engines, unit, units
 from tests.support.verify.scripted_host import VirtualTime
 
-SAVE_RULES = FixKind("save-rules", Proof.CASE, saves_live_state=True)
 FAILED = unit("failed", "failed", restart="no")
 
 
@@ -82,7 +80,6 @@ def test_log_line_leads_to_a_repair_only_if_the_state_agrees(line, repair):
     [
         (APP, Fix.parse("useradd www"), f"useradd www && systemctl restart {APP}"),
         (APP, Fix.advice("correct the file"), "correct the file"),
-        (APP, SAVE_RULES.fix("keep-rules"), f"systemctl status -- {APP}"),
         pytest.param(APP, "useradd www", f"systemctl status -- {APP}", id="stored without data"),
         ("other.service", Fix.parse("useradd www"), f"systemctl status -- {APP}"),
     ],
