@@ -106,7 +106,13 @@ def _are_awaited_interfaces_online(facts: HostBootFacts) -> bool:
     online = {
         nic.name for nic in facts.nics.value or () if nic.up and (nic.addresses or nic.master)
     }
-    return all(config.name in {"lo", *online} for config in configs if config.auto)
+    active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
+    return all(
+        config.name in {"lo", *online}
+        for config in configs
+        # systemd ships files for interfaces that few hosts have, such as host0.
+        if config.auto and config.by in active and not config.file.startswith(("/usr/", "/lib/"))
+    )
 
 
 def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:

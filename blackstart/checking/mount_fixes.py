@@ -60,7 +60,7 @@ def _is_unused_share(line: FstabLine, facts: HostBootFacts) -> bool:
 
 def _has_service_after_network_mounts(facts: HostBootFacts) -> bool:
     """Return whether a service or container may rely on the boot's wait for network mounts."""
-    if value_of(facts.podman):
+    if value_of(facts.podman) or any(unit.lingers for unit in value_of(facts.user_units)):
         return True
     units = value_of(facts.units)
     for unit in units:

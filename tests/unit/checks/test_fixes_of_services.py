@@ -86,10 +86,12 @@ def test_wait_online_is_enabled_only_if_it_can_finish(state, has_link, expected)
     facts = _host({"systemd": units})
     nic = facts.nics.value[0].model_copy(update={"up": has_link, "addresses": ("192.0.2.10",)})
     config = facts.ifupdown_interfaces.value[0].model_copy(update={"name": nic.name, "auto": True})
+    config = config.model_copy(update={"by": "systemd-networkd.service"})
+    shipped = config.model_copy(update={"name": "host0", "file": "/usr/lib/80-host0.network"})
     values = {
         "nics": (nic,),
         "ifupdown_interfaces": (),
-        "networkd_and_nm_interfaces": (config,),
+        "networkd_and_nm_interfaces": (config, shipped),
         "unit_file_states": {"systemd-networkd-wait-online.service": state},
     }
     facts = facts.model_copy(update={name: seen(value, "test") for name, value in values.items()})

@@ -5,8 +5,10 @@ import subprocess
 import pytest
 
 from blackstart.checking.mount_fixes import invalid_mount_option_fix, required_network_mount_fix
+from blackstart.model.hosts.boot import SystemdUserUnit
 from blackstart.model.results.fixes import is_repair
 from tests.support.checks.look_files import _host
+from tests.support.invariants.drill_evidence import seen
 
 SHARE = "192.0.2.20:/e /mnt/a.b nfs defaults 0 0"
 
@@ -70,4 +72,10 @@ def test_unusual_share_gets_advice(fstab):
 
 def test_share_for_which_a_service_waits_gets_advice():
     facts = host(SHARE, "libvirtd.service running enabled After=remote-fs.target")
+    assert not is_repair(required_network_mount_fix(facts.fstab.value, facts))
+
+
+def test_share_that_a_service_of_a_lingering_user_may_read_gets_advice():
+    unit = SystemdUserUnit(user=1000, name="feed.service", lingers=True, starts=True, quadlet=False)
+    facts = host(SHARE).model_copy(update={"user_units": seen((unit,), "systemctl")})
     assert not is_repair(required_network_mount_fix(facts.fstab.value, facts))
