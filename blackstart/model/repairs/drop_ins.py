@@ -26,12 +26,14 @@ def add_drop_in(kind: FixKind, unit: str, *lines: str) -> Fix:
     return kind.fix(*create_file_commands(file, *lines), DAEMON_RELOAD_COMMAND)
 
 
-def retry_settings(policy: str) -> tuple[str, ...]:
+def retry_settings(service: str, policy: str) -> tuple[str, ...]:
     """Return the settings that retry a start, and keep each restart of the current policy."""
     restart = "always" if policy in ("always", "on-success") else "on-failure"
+    # Debian excludes the status of sshd's failed bind. Other services may exclude a fatal error.
+    any_status = ("RestartPreventExitStatus=",) if service == "ssh.service" else ()
     return (
         *("[Unit]", "StartLimitIntervalSec=0"),
-        *("[Service]", f"Restart={restart}", "RestartPreventExitStatus=", "RestartSec=10"),
+        *("[Service]", f"Restart={restart}", *any_status, "RestartSec=10"),
     )
 
 
@@ -44,7 +46,7 @@ def retry_start(service: str, *, policy: str = "", is_daemon: bool = False) -> F
         is_daemon: Whether it is known to keep running. A job would repeat its work.
     """
     if policy and is_daemon and is_ordinary(service):
-        return add_drop_in(RETRY_START, service, *retry_settings(policy))
+        return add_drop_in(RETRY_START, service, *retry_settings(service, policy))
     return Fix.advice(
         f"if {service} is safe to repeat, give it Restart=on-failure, RestartSec=10 and "
         "StartLimitIntervalSec=0 in a drop-in"

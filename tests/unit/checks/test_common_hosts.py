@@ -244,9 +244,9 @@ def test_bridge_checks_are_skipped_on_a_host_without_bridges_and_with_busybox_ip
     [
         (
             ("/usr/share/initramfs-tools/hooks/cryptroot",),
-            "clevis luks bind -d /dev/disk/by-uuid/1a",
+            "/dev/disk/by-uuid/1a to the TPM with Clevis",
         ),
-        ((), "systemd-cryptenroll --tpm2-device=auto /dev/disk/by-uuid/1a,"),
+        ((), "/dev/disk/by-uuid/1a with systemd-cryptenroll"),
     ],
 )
 def test_luks_unlock_fix_names_the_tool_that_the_initrd_of_the_host_supports(

@@ -43,5 +43,7 @@ def _order(topology: ServiceDependencyGraph, unit: str, provider: str) -> Startu
 
 def _retry(topology: ServiceDependencyGraph, unit: str) -> StartupRaceFix:
     is_daemon = unit in topology.consumers and unit not in topology.oneshots
-    file = drop_ins.drop_in_path(drop_ins.RETRY_START, unit, *drop_ins.retry_settings(_POLICY))
+    file = drop_ins.drop_in_path(
+        drop_ins.RETRY_START, unit, *drop_ins.retry_settings(unit, _POLICY)
+    )
     return StartupRaceFix(drop_ins.retry_start(unit, policy=_POLICY, is_daemon=is_daemon), (file,))

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from blackstart.drivers.sections import ShellScriptFile
-from blackstart.model.repairs.drop_ins import start_after, wait_for_mounts
+from blackstart.model.repairs.drop_ins import retry_start, start_after, wait_for_mounts
 from blackstart.model.repairs.units import SETUP_COMMAND, disable_units, is_ordinary
 from blackstart.model.results.fixes import Fix, for_pasting, label_of
 from blackstart.observe.hoststate.assessment import assess
@@ -148,6 +148,12 @@ def test_retry_neither_weakens_a_policy_nor_repeats_a_job(fields, setting):
     )
     line = retry_fix(APP, before, after).data.command_line
     assert setting in line if setting else not line
+
+
+@pytest.mark.parametrize("name", ["ssh.service", "db.service"])
+def test_retry_keeps_the_fatal_exit_statuses_of_all_services_but_sshd(name):
+    fix = retry_start(name, policy="on-failure", is_daemon=True)
+    assert ("RestartPreventExitStatus=" in fix) == (name == "ssh.service")
 
 
 def test_docker_waits_for_a_mount_without_requiring_it_or_creating_a_cycle():
