@@ -221,7 +221,7 @@ def test_status_shows_a_failed_twin_drill_until_the_scenario_passes_on_twins_or_
 
 
 def test_status_shows_a_failed_first_boot_of_twins_until_a_cold_start_drill_passes() -> None:
-    record_failed_boot(TWINS, SITE, [("box", "box: it has no address")], {})
+    record_failed_boot(TWINS, SITE, [("box", "box: it has no address", "")], {})
     (directory,) = TWINS.iterdir()
     failed, node = status(), SITE.guests["box"].node
     assert failed.headline.text == "Cold start of lab failed on twins"
@@ -287,7 +287,7 @@ def test_evidence_pack_of_a_twin_drill_is_rejected_when_its_summary_lacks_the_tw
     directory = drill(1)
     unmarked = summarise(directory).model_copy(update={"twin": False})
     with monkeypatch.context() as patched:
-        patched.setattr(packing, "summary_of", lambda _: unmarked)
+        patched.setattr(packing, "verbatim_summary", lambda _: unmarked)
         files = packing.pack(directory, made_at="", made_by="")
     with pytest.raises(Unproven, match="does not match the pack's journal"):
         packing.verify_pack(files)

@@ -42,7 +42,7 @@ NETWORK_MANAGER = Group(
     setup=PROFILES,
     cases=[
         Case(
-            name="disabled-wait-online",
+            name="disabled-nm-wait-online",
             kinds=[network.WAIT_ONLINE],
             setup=ONLINE_SERVICE,
             breaks="systemctl disable --now NetworkManager-wait-online",

@@ -61,7 +61,7 @@ def test_a_missing_secret_is_found_before_anything_is_armed(name: str, secrets: 
 
 def test_a_key_that_others_can_read_is_refused(secrets: Path) -> None:
     (secrets / "id_ed25519").chmod(0o644)
-    with pytest.raises(UsageError, match="chmod"), connect(load(RACK), rack_secrets=secrets):
+    with pytest.raises(UsageError, match="mode 0600"), connect(load(RACK), rack_secrets=secrets):
         pass
 
 

@@ -31,7 +31,7 @@ def discover(monkeypatch):
     ("kinds", "fields", "remedy"),
     [
         ("libvirt", {"domains": SLOW}, "systemctl status libvirtd"),
-        ("incus", {"domains": Observed(source="ssh", error=NOT_RUNNING)}, "systemctl start"),
+        ("incus", {"domains": Observed(source="ssh", error=NOT_RUNNING)}, "start incus.service"),
         ("proxmox", {"cluster": SLOW}, "pvesh get /cluster/resources"),
         ("libvirt\nincus", {"domains": Observed(source="ssh", value=())}, "add them by hand"),
     ],

@@ -52,7 +52,7 @@ def test_unit_stopped_deliberately_in_an_lxc_guest_fails_verify_with_a_pct_exec_
     previous = PreviousBoot(units=frozenset({"nginx.service"}))
     monkeypatch.setattr(stops, "read_previous_boot", lambda *_: previous)
     found = runs(rebooted(container(), inside=IDLE), node(container(), inside=SERVING))
-    assert found == [("fail", "pct exec 200 -- systemctl start -- nginx.service")]
+    assert found == [("fail", "pct exec 200 -- systemctl start nginx.service")]
 
 
 def test_loss_inside_a_guest_stays_open_while_the_whole_guest_is_down(runs):

@@ -111,9 +111,8 @@ def test_drills_finding_closes_only_on_a_retest_in_which_the_probe_was_green(hom
 
     def drill(verdict, *untested):
         def judge(journal, *more):
-            evidence = (f"if it is intended, add to `tolerate:` the path '{PATH}'",)
             result = Judgement(
-                name=INVARIANT, target="nas", verdict=verdict, reason="red", evidence=evidence
+                name=INVARIANT, target="nas", verdict=verdict, reason="red", path=PATH
             )
             journal.write(STEP, **MonitoringComparison(untested=untested).model_dump(mode="json"))
             journal.write("judgement", **result.model_dump(mode="json"))

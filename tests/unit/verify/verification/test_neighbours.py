@@ -87,7 +87,7 @@ def test_service_stopped_on_purpose_on_another_host_is_a_warning_with_a_start_co
     app.previous = PreviousBoot(units=frozenset({PHOTOS}))
     home.reboot()
     code, text = after(home)
-    assert (code, f"systemctl start -- {PHOTOS}" in text) == (0, True)
+    assert (code, f"systemctl start {PHOTOS}" in text) == (0, True)
 
 
 @pytest.mark.parametrize("returns", [True, False])

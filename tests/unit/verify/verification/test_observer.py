@@ -140,7 +140,7 @@ def test_stopped_service_is_only_a_warning_if_the_owner_stopped_it_before_the_re
     assert host.asked == [A, B, "db", "web"]
     assert [it.items for it in seen.findings if it.severity == "critical"] == [(B,), ("db",)]
     assert [it.fix for it in seen.findings if it.severity == "warning"] == [
-        f"systemctl start -- {A}",
+        f"systemctl start {A}",
         "docker start web-1",
     ]
     assert "0 of 2 units, 1 port and 0 of 2 containers came back" in seen.memory.boot.summary
