@@ -10,7 +10,7 @@ from blackstart.model.results.fix_record import FIX_DATA
 from blackstart.model.results.fix_text import changing_commands
 from blackstart.model.results.fixes import INSPECT, split_fix
 
-WITHDRAWN = "the command of an earlier version was withdrawn; verify again for the current advice"
+WITHDRAWN = "an earlier version suggested an untested command here, which was withdrawn"
 
 _HARMLESS = re.compile(
     r"systemctl( --user)? (enable|start|restart|unmask|add-wants|reset-failed|daemon-reload|edit)\b"

@@ -29,7 +29,8 @@ _WRITERS = """
     restorecon rm runuser sed setenforce setfacl setsebool snap swapon sysctl systemctl
     systemd-tmpfiles timedatectl touch tune2fs ufw umount update-grub update-initramfs useradd
     usermod vgchange virsh virt-xml vzdump wg wg-quick zfs zpool python3
-    ipset pacman zypper
+    akmods chcon clevis dpkg-reconfigure grub-reboot grub2-install grub2-mkconfig grub2-reboot
+    ipset kernel-install lvcreate mkinitcpio pacman upsrw zypper
 """.split()  # noqa: SIM905
 ROOT_PROGRAMS = (*_READERS, *_WRITERS, "echo", "printf")
 """The programs that need sudo. A program that this module does not list counts as prose."""
@@ -145,7 +146,7 @@ def _changes(step: str) -> bool:
 def changing_commands(text: str) -> Iterator[str]:
     """Yield each command that changes a host, even in a sentence or a comment."""
     for clause in _CLAUSE.findall(re.sub(r"(?<=\w)'(?=s\b)", "", text)):
-        step = _PREFIX.sub("", clause.strip(" #("))
+        step = _PREFIX.sub("", clause.strip(" #(").removeprefix("run "))
         if inner := _inner_command(step):
             yield from changing_commands(inner)
         elif _changes(step) and not re.match(r"blackstart |mount [^-/']", step):

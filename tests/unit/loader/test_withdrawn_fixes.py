@@ -36,6 +36,9 @@ HARMFUL = [
     "systemctl disable --now ssh.socket",
     "ufw allow from 0.0.0.0/0 to any port 80 proto tcp",
     "mount -a",
+    "chcon -t bin_t /home/anna/app",
+    "run grub2-install DISK for each disk that boots this host",
+    "rebuild the initrd: mkinitcpio -P (Alpine Linux: mkinitfs)",
 ]
 HARMLESS = [
     "on home: systemctl enable --now -- photos.service",
