@@ -409,7 +409,7 @@ def _explain_verdict(recorded: RecordedDrill) -> str:
         return "no invariant was evaluated"
     wrong = [item for item in wrong if not repeats_comparison(item)] or wrong
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
-    return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].reason}{more}"
+    return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].problem}{more}"
 
 
 def _describe_interruption(recorded: RecordedDrill) -> str:
