@@ -92,6 +92,6 @@ def token_and_its_user(who: str) -> tuple[str, ...]:
 
 def _holder_options(holders: Iterable[str]) -> str:
     return " ".join(
-        f"--{'users' if token_and_its_user(it) == (it,) else 'tokens'} {shlex.quote(it)}"
-        for it in holders
+        f"--{'users' if token_and_its_user(name) == (name,) else 'tokens'} {shlex.quote(name)}"
+        for name in holders
     )

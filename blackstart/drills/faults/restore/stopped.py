@@ -1,7 +1,7 @@
 """Keep stopped containers stopped while Docker restarts.
 
 At its start, Docker starts every container with the policy ``always``, even one that was stopped by
-hand, every failed one with ``on-failure``, and one with ``unless-stopped`` that nobody has stopped,
+hand, every failed one with ``on-failure``, and one with ``unless-stopped`` that no user stopped,
 as after a failed start (moby, ``restartmanager.go``). Its API does not report which
 ones were stopped by hand. So the drill suspends all three policies. For a stopped container,
 ``docker update`` only rewrites its stored settings (moby, ``daemon/update.go``).

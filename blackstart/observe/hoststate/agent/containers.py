@@ -171,7 +171,7 @@ def _describe(document: Mapping[str, Any], engine: str) -> ContainerRecord:
         "image": document["Config"].get("Image") or "",
         "pid": document["State"]["Pid"],
         "published": {
-            port: [(it.get("HostIp") or "0.0.0.0", int(it["HostPort"])) for it in bindings]  # noqa: S104
+            port: [(bind.get("HostIp") or "0.0.0.0", int(bind["HostPort"])) for bind in bindings]  # noqa: S104
             for port, bindings in (network.get("Ports") or {}).items()
             if bindings
         },

@@ -44,7 +44,7 @@ def read_databases(services: RunningServices) -> Json:
             may_connect = services.request["requests"] and not (is_locked or excluded)
             if any(is_below(process.link("cwd"), it) for it in services.request["exclude_paths"]):
                 servers[key]["skipped"] = "compare.exclude_paths"
-            elif any(is_below(process.link("cwd"), own) for own in disposable):
+            elif any(is_below(process.link("cwd"), mount) for mount in disposable):
                 servers[key]["skipped"] = "its data is in an emptyDir"
             elif reason := services.disks.reason_to_spare(
                 mount_at(process.link("cwd"), mounts_of(process.pid))
@@ -77,7 +77,7 @@ def _wanted_paths(services: RunningServices) -> Iterator[Json]:
             covered = (*volumes, *(it["path"] for it in paths))
             inferred = role.startswith(("open files", "state in", "setting"))
             known = any(is_below(path, it) if inferred else path == it for it in covered)
-            inside = any(is_below(path, it) for it in (*volumes, *disposable))
+            inside = any(is_below(path, mount) for mount in (*volumes, *disposable))
             if path.startswith("/") and not (known or inside or re.search(r"[$%]", path)):
                 paths.append({"role": role, "path": path, "pid": pid})
         # A web server's first process is root, and leaves the requests to its children.
