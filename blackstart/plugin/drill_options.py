@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from blackstart.drills.safety.options import DrillOptions
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
+TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
+"""The variable in which tox keeps the value of ``CI``, which it does not pass on by default."""
 
 
 def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
@@ -62,7 +64,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
 
 def is_ci_job() -> bool:
     """Return whether the variable ``CI`` is set and this process has no terminal."""
-    if os.environ.get("CI", "").lower() in ("", "0", "false"):
+    if os.environ.get("CI", os.environ.get(TOX_CI, "")).lower() in ("", "0", "false"):
         return False
     try:  # pytest has redirected the standard streams
         os.close(os.open(os.ctermid(), os.O_RDONLY | os.O_NOCTTY))

@@ -148,8 +148,12 @@ def test_next_drill_is_the_first_after_a_pause(monkeypatch):
     ("ci", "terminal", "expected"),
     [("true", "missing", True), ("true", os.devnull, False), ("", "missing", False)],
 )
-def test_only_a_run_with_ci_set_and_no_terminal_is_a_ci_job(monkeypatch, ci, terminal, expected):
-    monkeypatch.setenv("CI", ci)
+@pytest.mark.parametrize("variable", ["CI", "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"])
+def test_only_a_run_with_ci_set_and_no_terminal_is_a_ci_job(
+    monkeypatch, variable, ci, terminal, expected
+):
+    monkeypatch.delenv("CI", raising=False)
+    monkeypatch.setenv(variable, ci)
     monkeypatch.setattr(os, "ctermid", lambda: terminal)
     assert is_ci_job() is expected
 
