@@ -21,6 +21,7 @@ from blackstart.reports.findings.store import (
     FindingStore,
     closed_by_owner,
     findings_file,
+    has_record,
     load_current_findings,
     migrated,
     repaired_by_owner,
@@ -31,6 +32,7 @@ from blackstart.reports.findings.table import (
     findings_as_json,
     open_critical_findings,
     print_findings,
+    print_missing_record,
 )
 from blackstart.reports.findings.tracked_finding import UNDECLARED, VERIFY, id_of
 from blackstart.runtime.invocation import blackstart_command
@@ -62,8 +64,8 @@ def findings() -> None:
 def list_findings(inventory_file: str, drills: Path, output: Path | None, everything: bool) -> None:
     """List open findings, the most urgent first. Reads stored results only.
 
-    The exit code covers due dates, not severity. 0: no finding is overdue; 1: one is; 3: neither a
-    drill nor verify has run yet.
+    The exit code covers due dates, not severity. 0: no finding is overdue; 1: one is; 3: nothing
+    is stored for the site, not even a plan or a refused drill.
     """
     inventory = load(Path(inventory_file))
     today = datetime.now(UTC).date()
@@ -72,14 +74,17 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     for fault in open_fault_findings(inventory, drills) if inventory.rack is None else ():
         text = "; revert it: ".join(filter(None, (fault.problem, fault.fix)))
         print_line(console(output, width), fault.verdict.upper(), text, "bold red")
-    print_findings(console(output, width), book, inventory, today, everything=everything)
+    if is_recorded := has_record(book, drills):
+        print_findings(console(output, width), book, inventory, today, everything=everything)
+    else:
+        print_missing_record(console(output, width), inventory.site, drills)
     blocking = open_critical_findings(book, inventory, today)
     if of_drills := [finding for finding in blocking if finding.source != VERIFY]:
         console(output, width).print(Text(repair_step(of_drills)), soft_wrap=True)
-    told = findings_as_json(book, inventory, today)
+    document = {**findings_as_json(book, inventory, today), "has_record": is_recorded}
     if output is not None:
-        write_atomically(json.dumps(told, indent=2) + "\n", output)
-    sys.exit({"pass": 0, "fail": 1}.get(told["verdict"], 3))
+        write_atomically(json.dumps(document, indent=2) + "\n", output)
+    sys.exit({"pass": 0, "fail": 1}.get(document["verdict"], 3))
 
 
 @findings.command()

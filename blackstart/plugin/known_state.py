@@ -27,6 +27,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
+from blackstart.reports.findings.store import has_record
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
@@ -65,11 +66,18 @@ def with_known_state(
         terms,
         blockers=blockers,
         refuse_blockers=refuses,
+        has_record=partial(_has_record, inventory, terms.drills),
         known_failures=partial(_known_failures, inventory, terms.drills),
         confirm=partial(_confirm, config)
         if config.getoption("confirm_blockers") and not terms.unattended
         else None,
     )
+
+
+def _has_record(inventory: Inventory, drills: Path) -> bool:
+    with using_directories(SiteDirectories(drills.parent.parent)):
+        status = read_site_status(inventory, drills)
+    return bool(status.last or status.errors) or has_record(status.book, drills)
 
 
 def _known_failures(inventory: Inventory, drills: Path) -> tuple[Finding, ...]:

@@ -152,12 +152,15 @@ def run_guards(
         except DriverError as error:
             said = f"this guard could not be evaluated: {error}"
         refusal = said if isinstance(said, str) else None
-        because = said.because if isinstance(said, SafetyGuardApproval) else ""
+        approval = said if isinstance(said, SafetyGuardApproval) else SafetyGuardApproval("")
         asks_the_owner = refusal is not None and (
             guard.name in PERMISSIONS or isinstance(refusal, PermissionRefusalMessage)
         )
         if refusal is not None and request.site.twin:
             refusal += ON_TWINS
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
-        given.append(SafetyGuardResult(guard.name, refusal, waive.get(guard.name, free), because))
+        waiver = waive.get(guard.name, free)
+        given.append(
+            SafetyGuardResult(guard.name, refusal, waiver, approval.because, approval.is_unproven)
+        )
     return tuple(given)

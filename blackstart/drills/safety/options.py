@@ -105,6 +105,7 @@ class DrillOptions:
     - ``known_failures``: returns the open critical findings, which may explain a loss.
     - ``blockers``: returns the open blockers of what a plan affects; ``refuse_blockers`` makes them
       refuse the drill, and ``confirm`` asks the user a question about them.
+    - ``has_record``: returns whether any stored run could have found a blocker.
     - ``settings``: the fault parameters from ``--set``.
     - ``duration``: the seconds from the scenario's marker, or ``auto``.
     - ``want_consent``: receives a host, a fault, and values that its consent does not allow yet.
@@ -134,6 +135,7 @@ class DrillOptions:
     watched: bool = True
     schedule: str = ""
     past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
+    has_record: Callable[[], bool] = lambda: True
 
 
 def unused_path(directory: Path) -> Path:

@@ -20,9 +20,10 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.pace import paced
+from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.declarations import has_lost_declaration
 from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
-from blackstart.reports.findings.drill_runs import runs_of_drills, runs_of_twin_drills
+from blackstart.reports.findings.drill_runs import read_summary, runs_of_drills, runs_of_twin_drills
 from blackstart.reports.findings.migration import split_by_cause, with_drill_details
 from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
 from blackstart.reports.findings.tracked_finding import (
@@ -186,6 +187,14 @@ def load_current_findings(
 ) -> FindingStore:
     """Return a site's findings including its latest drills, without writing anything."""
     return with_new_runs(read(findings_file(drills, site)), drills, inventory=inventory)
+
+
+def has_record(book: FindingStore, drills: Path) -> bool:
+    """Return whether a stored run could have opened a finding. A plan or a refusal could not."""
+    if book.verified or book.findings:
+        return True
+    summaries = (read_summary(drill_directory(drills, name)) for name in book.drills)
+    return any(summary and summary.marks.injected_at is not None for summary in summaries)
 
 
 @contextmanager

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime
+from pathlib import Path
 from typing import Any
 
 from rich.console import Console
@@ -107,6 +108,15 @@ def print_findings(
         console.print(_build_findings_table(shown, inventory, today))
 
 
+def print_missing_record(console: Console, site: str, drills: Path) -> None:
+    """Print that a site's findings are unknown, and where its record was expected."""
+    text = (
+        f"  findings of {site}: no record in {drills.parent}/; restore it or, if nothing has been "
+        f"checked yet, start with: {blackstart_command('verify')}"
+    )
+    console.print(Text.assemble(("UNPROVEN", COLOURS[Verdict.UNPROVEN]), text), soft_wrap=True)
+
+
 def _worst_state(book: FindingStore, inventory: Inventory, today: date) -> tuple[str, Verdict]:
     """Return the headline word for a site's findings, and the verdict that sets its colour."""
     if open_critical_findings(book, inventory, today):
@@ -120,8 +130,6 @@ def _worst_state(book: FindingStore, inventory: Inventory, today: date) -> tuple
 
 
 def _format_finding_counts(book: FindingStore, inventory: Inventory, today: date) -> str:
-    if verdict(book, inventory, today) is Verdict.UNPROVEN:
-        return f"nothing has been checked yet; start with: {blackstart_command('verify')}"
     active = [item for item in book.open_findings if not item.acceptance_reason(inventory, today)]
     counts = {
         "critical": len(open_critical_findings(book, inventory, today)),

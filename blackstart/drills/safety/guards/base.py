@@ -87,9 +87,10 @@ class SafetyGuardContext:
 
 @dataclass(frozen=True, slots=True)
 class SafetyGuardApproval:
-    """A guard's approval, with the evidence for it."""
+    """A guard's approval, with its evidence or, if ``is_unproven``, with why there is none."""
 
     because: str
+    is_unproven: bool = False
 
 
 class PermissionRefusalMessage(str):
@@ -124,13 +125,14 @@ class SafetyGuardResult:
     """The recorded result of one guard; ``refusal`` is ``None`` if it passed.
 
     ``waived`` is the user's reason for overriding the refusal in this run, and ``because`` is the
-    evidence for a pass.
+    evidence for a pass. ``is_unproven`` means that the guard admits the drill without evidence.
     """
 
     guard: str
     refusal: str | None
     waived: str | None = None
     because: str = ""
+    is_unproven: bool = False
 
     @property
     def blocks_drill(self) -> bool:
@@ -140,6 +142,8 @@ class SafetyGuardResult:
     @property
     def display_text(self) -> str:
         """The result as it is shown to the user."""
+        if self.is_unproven:
+            return self.because
         if self.refusal is None:
             return f"passed: {self.because}" if self.because else "passed"
         if self.waived == IN_MEMORY:

@@ -20,7 +20,12 @@ class NoKnownBlockerGuard:
         """Return the first blockers with their remedies, if they refuse the drill."""
         blockers = request.terms.blockers(request.plan)
         if not blockers:
-            return None
+            if request.terms.has_record():
+                return None
+            return SafetyGuardApproval(
+                f"no record in {request.terms.drills.parent}, so open findings are unknown",
+                is_unproven=True,
+            )
         if not request.terms.refuse_blockers:
             return SafetyGuardApproval("open blockers are only a warning without --refuse-blockers")
         named = [*blockers[:MAX_NAMED]]

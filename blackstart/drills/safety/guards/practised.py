@@ -53,9 +53,10 @@ class PassedAttendedRunsGuard:
                 f"{terms.scenario} has {passed} of {NEEDED} attended passes{values}; "
                 f"run it while you watch: {blackstart_command(f'schedule run {terms.schedule}')}"
             )
+        missing = "" if terms.has_record() else f" (no record in {terms.drills.parent})"
         return (
             f"{terms.scenario} has passed {passed} of the required {NEEDED} times{values} while "
-            "a person watched; run it in a terminal without --unattended, and watch it"
+            f"a person watched{missing}; run it in a terminal without --unattended, and watch it"
         )
 
 

@@ -101,7 +101,7 @@ class DrilledHome(Home):
         """Return why a scheduled reboot would be refused now, or ``None``."""
         site = self.site(load(self.file))
         blockers = partial(known_state.open_blockers, site, self.path / DRILLS, may_verify=True)
-        terms = SimpleNamespace(blockers=blockers, refuse_blockers=True)
+        terms = SimpleNamespace(blockers=blockers, refuse_blockers=True, has_record=lambda: True)
         return NoKnownBlockerGuard().refuse(SimpleNamespace(terms=terms, plan=_plan("reboot")))
 
     def drill(self, scenario="test_node_reboot[nas]", fault="reboot", ending="recorded"):
