@@ -141,7 +141,8 @@ def test_examples_on_the_page_are_valid(page: Path, pytest_parser: pytest.Parser
     for arguments in commands_in(text):
         parse_command(arguments, pytest_parser)
     for excerpt in code_blocks(text, "yaml"):
-        parse_excerpt(excerpt)
+        if "\njobs:\n" not in excerpt:  # tests/machine/test_ci_workflow.py runs the workflow
+            parse_excerpt(excerpt)
     for source in code_blocks(text, "python"):
         ast.parse(source)
 
