@@ -6,6 +6,8 @@ import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 import click
@@ -15,11 +17,14 @@ from blackstart.cli.site import RACK_SITE, is_given
 from blackstart.connect.locate import enter_location, location_of
 from blackstart.connect.wiring import connect
 from blackstart.drills.engine.recover import FaultRevertResult, LeftoverFaultReverter
+from blackstart.drills.safety.halt import format_halt
 from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
+from blackstart.drills.safety.host_lease import HostLeaseClient, HostLeaseStatus, hosts_to_read
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
-from blackstart.drills.safety.site_lock import lease_directory
-from blackstart.errors import BlackstartError, Unproven
+from blackstart.drills.safety.site_lock import controller_id, lease_directory
+from blackstart.drills.safety.state_directory import user_at_host
+from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
@@ -28,6 +33,7 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.runtime.directories import RACK_INVENTORY
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import SiteAccessLocation
+from blackstart.runtime.redaction import mask
 from blackstart.ui.output import BackgroundPrinter
 
 DRILLS = drills_option(
@@ -60,32 +66,40 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     if elsewhere and not list_only and not location_of(inventory).is_up:
         raise Unproven("\n".join(elsewhere))
     location = location_of(inventory) if list_only else enter_location(inventory)
-    found = find_open_faults(drills, inventory.site, lease_directory(), since=location.made_at)
-    good = not found.unread and not elsewhere
+    scan = partial(
+        find_open_faults, drills, inventory.site, lease_directory(), since=location.made_at
+    )
+    found = scan()
+    good = not elsewhere
     with BackgroundPrinter() as aside:
         for line in elsewhere:
             aside.queue_line(line)
         if found.open:
             aside.queue_line(f"{inventory.site}: {count(len(found.open), 'open fault')}")
-        elif good:
+        elif good and not found.unread:
             nowhere = "" if drills.is_dir() else f" ({drills} does not exist)"
             aside.queue_line(f"{inventory.site} has no open faults{nowhere}")
         for fault in found.open:
             aside.queue_line(f"  {fault}")
-        for error in found.unread:
-            aside.queue_line(
-                f"UNREADABLE DRILL JOURNAL, which may hide an unreverted fault: {error}", err=True
-            )
-        if list_only:
-            good &= not found.open
-        else:
-            good &= _revert_open_faults(
-                inventory, location, Path(inventory_file).stat().st_uid, drills, aside
-            )
+        try:
+            if list_only:
+                good &= not found.open
+            else:
+                good &= _revert_open_faults(
+                    inventory, location, Path(inventory_file).stat().st_uid, drills, aside
+                )
+                if found.unread:  # the hosts may have confirmed the undo of a lost journal
+                    found = scan()
+        finally:
+            for error in found.unread:
+                aside.queue_line(
+                    f"UNREADABLE DRILL JOURNAL, which may hide an unreverted fault: {error}",
+                    err=True,
+                )
     if aside.lost:
         with suppress(OSError):
             click.echo(f"blackstart: some output could not be printed: {aside.lost}", err=True)
-    if not good or aside.lost:
+    if not good or found.unread or aside.lost:
         sys.exit(Unproven.exit_code)
 
 
@@ -128,6 +142,7 @@ def _revert_open_faults(
         )
         done = recovering.run()
         strays = recovering.leftover_deadman_files()
+        recovering.remove_stale_leases(skipped_hosts=strays)
     for item in done:
         _print_if_not_reverted(item, aside)
     for host, left in strays.items():
@@ -175,18 +190,70 @@ def halt(inventory_file: str, why: str) -> None:
     """Stop the running drill, and block new ones.
 
     The running drill reverts its fault before it ends. Drills stay blocked until you run
-    `blackstart resume`.
+    `blackstart resume`. A drill that another computer is running is halted through the site's
+    hosts; if there is none, only this computer's drills are blocked.
     """
-    site = load(Path(inventory_file), own_faults=False).site
+    inventory = load(Path(inventory_file), own_faults=False)
+    site = inventory.site
     halt_site(lease_directory(), site, why)
-    click.echo(f"{site} is halted: a running drill will revert its fault and end")
+    click.echo(f"{site} is halted on this computer: a running drill will revert its fault and end")
+    for line in _halt_other_controllers(inventory, why):
+        click.echo(line)
     click.echo(f"to allow drills again, run: {blackstart_command('resume')}")
 
 
 @click.command()
 @INVENTORY
 def resume(inventory_file: str) -> None:
-    """Allow drills again after a halt."""
-    site = load(Path(inventory_file), own_faults=False).site
-    was = resume_site(lease_directory(), site)
-    click.echo(f"{site}: drills may run again" if was else f"{site} was not halted")
+    """Allow drills again after a halt.
+
+    Lifts the halt on this computer and on the site's hosts. Another computer on which `halt` was
+    run stays halted until you run `resume` there.
+    """
+    inventory = load(Path(inventory_file), own_faults=False)
+    site = inventory.site
+    was_halted = resume_site(lease_directory(), site)
+    statuses = _run_on_hosts(inventory, "resume")
+    for host, status in statuses.items():
+        if status.halt:
+            raise UsageError(f"cannot lift the halt on {host}: {status.error}")
+        if not status.responded:
+            click.echo(f"a halt may remain on {host}: {status.error}")
+        was_halted |= status.resumed
+    click.echo(f"{site}: drills may run again" if was_halted else f"{site} was not halted")
+
+
+def _halt_other_controllers(inventory: Inventory, why: str) -> Iterator[str]:
+    """Halt the drill that holds the lease on the hosts, and yield what was and was not reached."""
+    now = datetime.now(UTC).isoformat(timespec="seconds")
+    statuses = _run_on_hosts(inventory, "halt", REASON=format_halt(user_at_host(), now, why))
+    halted = {status.holder for status in statuses.values() if status.holder and status.halt}
+    for holder in sorted(halted):
+        yield f"halted the drill of {holder}; it will revert its fault at its next lease renewal"
+    failures = [
+        f"cannot halt another computer's drill through {host}: {status.error}"
+        for host, status in statuses.items()
+        if not status.responded or (status.holder and not status.halt)
+    ]
+    yield from failures
+    if not halted:
+        if statuses and not failures:
+            yield "no drill of another computer holds the lease"
+        yield "this does not halt other computers or state directories; run halt there too"
+
+
+def _run_on_hosts(
+    inventory: Inventory, operation: str, **values: str
+) -> dict[str, HostLeaseStatus]:
+    """Run a lease operation on the site's hosts, except on a rack, which only this computer has."""
+    hosts = hosts_to_read(inventory)
+    if inventory.rack is not None or not hosts:
+        return {}
+    try:
+        with connect(inventory) as site:
+            if site.background_runner is None:
+                return {}
+            client = HostLeaseClient(site.runner, controller_id(inventory.site, lease_directory()))
+            return client.run_all(hosts, operation, **values)
+    except BlackstartError as error:
+        return {", ".join(hosts): HostLeaseStatus(responded=False, error=mask(str(error)))}

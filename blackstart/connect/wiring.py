@@ -6,7 +6,7 @@ during a drill.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.drills.safety.deadman import DeadManTimerDriver
+from blackstart.drills.safety.host_lease import running_drill_notice
 from blackstart.drivers.base import (
     CommandRunner,
     FactsSource,
@@ -98,9 +99,11 @@ def connect(
     with ExitStack() as stack:
         over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets, here, reachability))
         runner: CommandRunner = over_ssh
+        background_runner: CommandRunner = stack.enter_context(closing(over_ssh.clone()))
         if here:
             login = inventory.ssh_of(next(iter(here))) or SshAccess()
             runner = LocalCommandRunner(here, over_ssh, local_sudo(login))
+            background_runner = LocalCommandRunner(here, background_runner, local_sudo(login))
         tunnels = tunnels_of(inventory, over_ssh)
         names, certificates = DnsQueryClient(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
         wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
@@ -111,6 +114,9 @@ def connect(
             if factors:
                 stack.enter_context(longer_timeouts(factors))
             census = take_census(wires, containers=purpose == "drills") if purpose else None
+            drill_notice = ""
+            if purpose == "checks":
+                drill_notice = running_drill_notice(runner, inventory, clock.wall())
         # Checks spend each timeout only once. A drill tries those endpoints again.
         silent = {name: partial(_raise, down[name]) for name in down if purpose == "checks"}
         whole = with_census_additions(inventory, census) if census else inventory
@@ -191,6 +197,8 @@ def connect(
             cluster_views=views,
             census=census,
             slowness_notice=describe_slow_hosts(factors),
+            background_runner=background_runner,
+            drill_notice=drill_notice,
             locate_guests=cluster.locate_guests if cluster else None,
         )
 
@@ -310,14 +318,14 @@ def _k3s_endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
 
 
 def _connect_maas(
-    inventory: Inventory, references: _SecretReferenceResolver, closing: ExitStack
+    inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
 ) -> MaasDriver | None:
-    api = _create_maas_api(inventory, references, closing)
+    api = _create_maas_api(inventory, references, stack)
     return MaasDriver(api) if api is not None else None
 
 
 def _create_maas_api(
-    inventory: Inventory, references: _SecretReferenceResolver, closing: ExitStack
+    inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
 ) -> MaasApiClient | None:
     declared = inventory.maas
     if declared is None:
@@ -325,7 +333,7 @@ def _create_maas_api(
     key = parse_key(references.text(declared.key))
     ca = references.ca_file(declared.ca)
     api = MaasApiClient(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
-    closing.callback(api.close)
+    stack.callback(api.close)
     return api
 
 

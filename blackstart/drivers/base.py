@@ -551,6 +551,13 @@ class SiteDrivers:
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""
     slowness_notice: str = ""
     """A line that names the hosts whose timeouts are longer than normal, if there are any."""
+    background_runner: CommandRunner | None = None
+    """A runner with separate connections, whose hung commands cannot delay those of ``runner``.
+
+    It renews the lease on the hosts; a site without one, such as a simulation, has no such lease.
+    """
+    drill_notice: str = ""
+    """A line that names a drill that was running when the checks connected, if there was one."""
 
     @property
     def kind(self) -> SiteKind:

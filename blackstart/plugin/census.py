@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
-_SLOWNESS_REPORTED: pytest.StashKey[bool] = pytest.StashKey()
+_REPORTED_NOTICES: pytest.StashKey[set[str]] = pytest.StashKey()
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,18 +196,21 @@ def connect_site(
         purpose=purpose,
     ) as site:
         if notice := getattr(site, "slowness_notice", ""):
-            _report_slowness(config, notice)
+            _report_notice(config, "slow", notice)
+        if notice := getattr(site, "drill_notice", ""):
+            _report_notice(config, "lease", notice)
         yield site
 
 
-def _report_slowness(config: pytest.Config, notice: str) -> None:
+def _report_notice(config: pytest.Config, label: str, notice: str) -> None:
     """Print the notice once, although a session with checks and drills connects twice."""
     from blackstart.plugin.display import DISPLAY
     from blackstart.plugin.verify import report_step
     from blackstart.ui.progress import NOTICE
 
-    if _SLOWNESS_REPORTED not in config.stash:
-        config.stash[_SLOWNESS_REPORTED] = True
+    reported = config.stash.setdefault(_REPORTED_NOTICES, set())
+    if label not in reported:
+        reported.add(label)
         report_step(config, NOTICE + notice)
         if display := config.stash.get(DISPLAY, None):
-            display.print("slow", notice)
+            display.print(label, notice)

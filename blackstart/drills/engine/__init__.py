@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
@@ -40,6 +40,7 @@ from blackstart.drills.engine.scenario_lint import (
     seconds_error,
     wrong_faults,
 )
+from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.source import ScenarioVariableScope
 from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
@@ -304,6 +305,7 @@ class Drill:
                 self.options,
                 faults,
                 log,
+                stack.enter_context(closing(SiteLease(self.site, self.options, log))),
                 forecaster,
                 self._suites,
                 holds,

@@ -25,6 +25,7 @@ from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
 from blackstart.drills.engine.last_reads import CachedFactsSource, PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.monitors import DrillMonitoringReader, monitors_of
+from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
 from blackstart.drills.engine.suites import DrillTestSuiteRunner
@@ -40,6 +41,7 @@ from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import site_fields
+from blackstart.drills.safety.lost_journals import close_drills_without_journal, undo_checks
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.state_directory import user_at_host
@@ -213,6 +215,7 @@ class ApprovedDrillContext:
     before: SiteFacts
     watch: ProbeRecording
     states: DrillHostStates
+    lease: SiteLease
     forecaster: RecoveryForecaster | None = None
     suites: DrillTestSuiteRunner | None = None
     hold_s: float = 0.0
@@ -220,14 +223,15 @@ class ApprovedDrillContext:
 
 
 def stop_conditions(
-    site: SiteDrivers, terms: DrillOptions, log: DrillLogWriter
+    site: SiteDrivers, terms: DrillOptions, log: DrillLogWriter, lease: SiteLease
 ) -> tuple[Condition, ...]:
-    """Return the abort conditions of every drill: ``blackstart halt``, and lost output."""
+    """Return the abort conditions of every drill: a halt or a lost lease, and lost output."""
     name = site.qualified_name
 
     def abort_if_halted() -> DrillAborted | None:
-        reason = halt_reason(terms.leases, name)
-        return DrillAborted(EngineVerdictReason.HALTED, name, reason) if reason else None
+        if reason := halt_reason(terms.leases, name):
+            return DrillAborted(EngineVerdictReason.HALTED, name, reason)
+        return lease.abort_if_halted_or_lost()
 
     def abort_if_output_lost() -> DrillAborted | None:
         reason = log.describe_lost_output()
@@ -268,6 +272,7 @@ class DrillPreflight:
     terms: DrillOptions
     faults: Sequence[Fault]
     log: DrillLogWriter
+    lease: SiteLease
     forecaster: RecoveryForecaster | None = None
     suites: Sequence[PytestSuite] = ()
     holds: FaultBlockDuration = field(default_factory=FaultBlockDuration)
@@ -305,7 +310,7 @@ class DrillPreflight:
             )
             end_forecast = self._begin_forecast(plan, before)
             states = DrillHostStates(self.site, self.log, self.terms.known_failures())
-            conditions = stop_conditions(self.site, self.terms, self.log)
+            conditions = stop_conditions(self.site, self.terms, self.log, self.lease)
             watch = ProbeRecording(self.site.probes(), self.log)
             try:
                 watch.start_if_only_pings()
@@ -323,6 +328,7 @@ class DrillPreflight:
                     if monitors is not None:
                         held_s = max(tuned.hold_s, self.holds.certain_s) + plan.planned_downtime_s
                         monitors.start(states.records, held_s + self.terms.budget_s)
+                    self.lease.confirm()
                     clock.raise_if_aborted()
             except BaseException:
                 # a write error must not replace the error being raised
@@ -338,6 +344,7 @@ class DrillPreflight:
             before,
             watch,
             states,
+            self.lease,
             self.forecaster,
             suites,
             tuned.hold_s,
@@ -400,6 +407,9 @@ class DrillPreflight:
         """
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
         with self.log.phase("guard", asked):
+            self.lease.acquire()
+            for message in close_drills_without_journal(self.site, self.terms.leases):
+                self.log.note(ProgressMessage(message, ProgressMessageKind.NOTICE))
             facts = CachedFactsSource(
                 self.site, self.previous.facts if self.previous.is_current else None
             )
@@ -441,7 +451,11 @@ class DrillPreflight:
         """Record what ``recover`` or a person would need to repair the site after this drill."""
         plans = [request.plan for request in requests]
         register_open_drill(
-            self.terms.leases, self.site.inventory.site, self.log.journal.path, plans
+            self.terms.leases,
+            self.site.inventory.site,
+            self.log.journal.path,
+            plans,
+            undo_checks(plans),
         )
         self._save_rescue_files(requests)
         known = [item.model_dump(mode="json") for item in known_backups(self.site)]

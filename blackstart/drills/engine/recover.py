@@ -7,9 +7,8 @@ and safe while a dead-man timer is running.
 from __future__ import annotations
 
 import math
-import os
 import shlex
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -23,20 +22,21 @@ from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
+from blackstart.drills.safety.host_lease import SHORT_TIMEOUT_S, HostLeaseClient, hosts_to_read
 from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
+from blackstart.drills.safety.lost_journals import close_drills_without_journal, is_trusted_user
 from blackstart.drills.safety.open_faults import (
     PUT_BACK,
     UnrevertedFault,
     find_open_faults,
     unregister_closed_drills,
 )
-from blackstart.drills.safety.site_lock import can_lock_site, hold_site_lock
+from blackstart.drills.safety.site_lock import can_lock_site, controller_id, hold_site_lock
 from blackstart.drivers.base import Clock, SiteDrivers
 from blackstart.drivers.timeouts import gather
-from blackstart.errors import DriverError, JournalError
+from blackstart.errors import DriverError, JournalError, Refusal
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.permissions import sudo_caller
 
 WORKERS = 16
 TRACES_S = paced(25.0)
@@ -109,7 +109,10 @@ class LeftoverFaultReverter:
         with locked if can_lock_site(name, self.leases) else nullcontext():
             waiting = find_open_faults(self.drills, name, self.leases, since=since).open
             try:
-                return tuple(self._recover_fault(fault) for fault in waiting)
+                results = tuple(self._recover_fault(fault) for fault in waiting)
+                for message in close_drills_without_journal(self.site, self.leases, self.owner):
+                    self._show_message(message)
+                return results
             finally:
                 unregister_closed_drills(self.leases, name, since)
                 self._end_silences()
@@ -127,7 +130,7 @@ class LeftoverFaultReverter:
         A fault that an untrusted user registered is refused, because its undo would run commands on
         the site's hosts.
         """
-        if not self._is_trusted_user(fault.listed_by):
+        if not is_trusted_user(fault.listed_by, self.owner):
             drills = shlex.quote(str(fault.journal.parent.parent))
             why = (
                 f"this fault was registered by user id {fault.listed_by}, who is not you, root or "
@@ -141,10 +144,6 @@ class LeftoverFaultReverter:
             proof = self._revert_plan(fault.plan, journal)
             journal.write("recover.ended", holds=proof.holds, detail=proof.detail)
         return FaultRevertResult(fault, proof, journal.lost)
-
-    def _is_trusted_user(self, user: int | None) -> bool:
-        who = sudo_caller()
-        return user in (None, 0, os.geteuid(), self.owner, who.uid if who else None)
 
     def _show_message(self, text: str) -> None:
         with suppress(OSError):  # a closed pipe or terminal
@@ -186,3 +185,14 @@ class LeftoverFaultReverter:
             for host, left in answers.items()
         }
         return {host: left for host, left in found.items() if left}
+
+    def remove_stale_leases(self, skipped_hosts: Collection[str]) -> None:
+        """Remove expired leases, and those of this controller's killed drills, from the hosts."""
+        site = self.site
+        name = site.inventory.site
+        if site.background_runner is None or not can_lock_site(name, self.leases):
+            return
+        hosts = [host for host in hosts_to_read(site.inventory) if host not in skipped_hosts]
+        with suppress(Refusal), hold_site_lock(name, "recover", site.clock, self.leases):
+            client = HostLeaseClient(site.runner, controller_id(name, self.leases), SHORT_TIMEOUT_S)
+            client.run_all(hosts, "remove_stale")

@@ -115,7 +115,8 @@ class DrillExecutor:
         self._services_back_s = 0.0
         self._forecaster = admitted.forecaster
         self._log = log
-        self._halted, self._recorded = stop_conditions(site, terms, log)
+        self._site_lease = admitted.lease
+        self._halted, self._recorded = stop_conditions(site, terms, log, admitted.lease)
         self._hold_s = admitted.hold_s
         self._began_at = 0.0
         self._active_at = 0.0
@@ -165,6 +166,7 @@ class DrillExecutor:
             self._automounts.mark_down()
             proof = fault.prove_active(self._site, plan)
             self._active_at = self._clock.monotonic()
+            self._site_lease.renew_soon(plan.nodes_down)
             step = "fault.active" if proof.holds else "fault.inactive"
             self._log.write(step, **named, proof=proof.detail)
             is_urgent = isinstance(proof, PowerCutConfirmation) and proof.reason is not None

@@ -1,7 +1,8 @@
 """The kill switch: make a running drill revert and stop, and prevent new ones from starting.
 
 A halt is one file per site, next to the site's lock. So it works from any shell on this machine,
-for any user, and whatever state the drill's process is in.
+for any user, and whatever state the drill's process is in. The drills of other controllers are
+halted through ``host_lease``.
 """
 
 from __future__ import annotations
@@ -70,10 +71,15 @@ def halt_reason(leases: Path, site: str) -> str | None:
     return next((text for text in said if text is not None), None)
 
 
+def format_halt(user: str, since: str, reason: str) -> str:
+    """Describe who halted drills, when and why."""
+    return f"drills were halted by {user} at {since}: {reason}"
+
+
 def _describe_halt_file(path: Path) -> str | None:
     try:
         holder = json.loads(read_shared(path))
-        return f"drills were halted by {holder['who']} at {holder['since']}: {holder['why']}"
+        return format_halt(holder["who"], holder["since"], holder["why"])
     except FileNotFoundError:
         return None
     except (OSError, ValueError, KeyError, TypeError):

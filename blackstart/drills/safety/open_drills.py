@@ -2,7 +2,8 @@
 
 A drill is added before it changes anything, so that ``recover`` and the guards find it from any
 directory and for any user. It is removed once its journal shows every fault closed. An entry
-without a readable journal blocks drills until a person removes it.
+without a readable journal blocks drills until the hosts confirm its undo
+(``lost_journals``), or a person removes it.
 """
 
 from __future__ import annotations
@@ -11,13 +12,15 @@ import hashlib
 import json
 import os
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.state_directory import (
+    MOST_BYTES,
     read_shared,
     unwritable_state_message,
     user_at_host,
@@ -25,10 +28,18 @@ from blackstart.drills.safety.state_directory import (
 )
 from blackstart.errors import JournalError, UsageError
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.redaction import mask
 
 SUFFIX = ".open"
 MOST_SAID = 4000
 """The maximum length of the fault description that an entry stores in case its journal is lost."""
+
+
+class UndoCheck(NamedTuple):
+    """A read-only command that exits with 0 on its host once a part of a fault has ended."""
+
+    host: str
+    command: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +47,7 @@ class UnfinishedDrillEntry:
     """An entry in the list of open drills.
 
     It is stored in ``file``, and was created by the uid ``owner`` at ``made_at`` (Unix time).
-    ``said`` describes the drill's faults and rescue commands.
+    ``said`` describes the drill's faults and rescue commands, and ``checks`` confirm their undo.
     """
 
     file: Path
@@ -44,6 +55,16 @@ class UnfinishedDrillEntry:
     journal: Path
     said: str
     made_at: float
+    checks: tuple[UndoCheck, ...] = ()
+
+    @property
+    def is_journal_missing(self) -> bool:
+        """Whether the drill's journal is gone, rather than hidden from this user."""
+        try:
+            self.journal.stat()
+        except OSError as error:
+            return isinstance(error, FileNotFoundError | NotADirectoryError)
+        return False
 
     @property
     def journal_error(self) -> JournalError | None:
@@ -51,10 +72,12 @@ class UnfinishedDrillEntry:
         try:
             os.close(os.open(self.journal, os.O_RDONLY | os.O_NONBLOCK))
         except (FileNotFoundError, NotADirectoryError):
+            recover = blackstart_command("recover")
+            advice = f"to confirm its undo on the hosts, run: {recover}; if that keeps failing, "
             return JournalError(
                 f"the journal {self.journal} is missing, and its drill may have left a fault "
-                f"active: {self.said}; check that the site is healthy, then run: "
-                f"{_remove_entry_command(self.file)}"
+                f"active: {self.said}; {advice if self.checks else ''}check that the site is "
+                f"healthy, then run: {_remove_entry_command(self.file)}"
             )
         except OSError as error:
             return JournalError(
@@ -65,10 +88,14 @@ class UnfinishedDrillEntry:
 
 
 def register_open_drill(
-    directory: Path, site: str, journal: Path, plans: Iterable[FaultPlan]
+    directory: Path,
+    site: str,
+    journal: Path,
+    plans: Iterable[FaultPlan],
+    checks: Sequence[UndoCheck] = (),
 ) -> None:
     """Add a drill to the list of open drills on disk. Raises ``UsageError`` on failure."""
-    whole = journal.absolute()
+    whole = journal.resolve()  # a symlink in a checkout may be wiped while the journal stays
     said = "; ".join(
         " ".join(
             [f"{plan.fault} on {plan.target}", *(f"[{line}]" for line in plan.manual_undo_commands)]
@@ -76,10 +103,14 @@ def register_open_drill(
         for plan in plans
     )
     entry = {"journal": str(whole), "said": f"{said[:MOST_SAID]} (by {user_at_host()})"}
+    text = json.dumps({**entry, "checks": checks})
+    # Every local user can read the entry, so it must not have a secret.
+    if len(text) > MOST_BYTES or any(mask(check.command) != check.command for check in checks):
+        text = json.dumps(entry)
     name = hashlib.sha256(os.fsencode(whole)).hexdigest()[:16]
     path = directory / f"{site}.{name}{SUFFIX}"
     try:
-        write_shared(path, json.dumps(entry))
+        write_shared(path, text)
     except OSError as error:
         raise UsageError(unwritable_state_message(path, error)) from error
 
@@ -114,7 +145,10 @@ def read_open_drills(
                 continue
             entry = json.loads(read_shared(file))
             journal, said = Path(entry["journal"]), str(entry["said"])
-            found.append(UnfinishedDrillEntry(file, status.st_uid, journal, said, status.st_mtime))
+            checks = tuple(UndoCheck(*map(str, check)) for check in entry.get("checks", ()))
+            found.append(
+                UnfinishedDrillEntry(file, status.st_uid, journal, said, status.st_mtime, checks)
+            )
         except FileNotFoundError:  # closed meanwhile
             continue
         except (OSError, ValueError, KeyError, TypeError) as error:

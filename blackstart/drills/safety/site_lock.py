@@ -8,8 +8,10 @@ lock in another directory, because each of their drills takes this one.
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import json
 import os
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
@@ -97,6 +99,27 @@ def can_lock_site(site: str, directory: Path) -> bool:
     return True
 
 
+def controller_id(site: str, directory: Path) -> str:
+    """Return an ID that processes share only if they compete for the same site lock.
+
+    Whoever holds that lock therefore knows that an earlier lease with this ID has no holder.
+    """
+    path = directory / f"{site}.json"
+    try:
+        status = path.lstat()
+        boot_id = Path("/proc/sys/kernel/random/boot_id").read_text()
+    except OSError:
+        return os.urandom(8).hex()
+    identity = (boot_id, socket.gethostname(), str(path), status.st_dev, status.st_ino)
+    return hashlib.sha256(repr(identity).encode()).hexdigest()[:16]
+
+
+def format_holder(user: str, pid: int, since: float, purpose: str) -> str:
+    """Describe the holder of a lock or lease; ``since`` is in Unix time."""
+    time = datetime.fromtimestamp(since, UTC).isoformat(timespec="seconds")
+    return f"{user} (process {pid}) since {time}, for {purpose}"
+
+
 def _write_holder(file: int, text: str) -> None:
     """Write the holder's details to the lock file, if it is writable; the lock works anyway."""
     with suppress(OSError):
@@ -107,7 +130,6 @@ def _write_holder(file: int, text: str) -> None:
 def _describe_holder(path: Path) -> str:
     try:
         holder = json.loads(read_shared(path))
-        since = datetime.fromtimestamp(holder["since"], UTC).isoformat(timespec="seconds")
-        return f"{holder['who']} (process {holder['pid']}) since {since}, for {holder['why']}"
+        return format_holder(holder["who"], holder["pid"], holder["since"], holder["why"])
     except (OSError, ValueError, KeyError, TypeError, OverflowError):
         return "another process"

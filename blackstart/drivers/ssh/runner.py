@@ -51,10 +51,15 @@ class SshRunner:
 
         No connection is attempted to a host that ``reachability`` marks as down.
         """
+        self._targets = targets
         self._jumps: dict[SshTarget, SharedSshConnection] = {}
         self._links = {host: self._new_link(host, target) for host, target in targets.items()}
         self._closed = frozenset(closed)
         self._reachability = reachability or UnreachableEndpoints()
+
+    def clone(self) -> SshRunner:
+        """Return a runner for the same hosts that shares no connection with this one."""
+        return SshRunner(self._targets, self._closed)
 
     def _new_link(self, host: str, target: SshTarget) -> SharedSshConnection:
         """Create a link. Hosts behind the same jump host share one connection to it."""

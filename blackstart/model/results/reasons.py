@@ -36,6 +36,11 @@ class EngineVerdictReason(StrEnum):
         "The target lost contact with blackstart, and its dead-man timer undid the fault.",
     )
     HALTED = ("halted", "unproven", "Someone halted the drills of this site (`halt`).")
+    LEASE_LOST = (
+        "lease-lost",
+        "unproven",
+        "A drill from another computer took the lease, which had expired or was lost in a boot.",
+    )
     NOT_RECORDED = (
         "record",
         "unproven",

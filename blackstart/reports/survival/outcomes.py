@@ -25,6 +25,7 @@ _CUT_SHORT = frozenset(
         EngineVerdictReason.DID_NOT_LAST,
         EngineVerdictReason.DEAD_MAN,
         EngineVerdictReason.HALTED,
+        EngineVerdictReason.LEASE_LOST,
         EngineVerdictReason.SCENARIO,
     }
     | {EngineVerdictReason.STOP_CONDITION}

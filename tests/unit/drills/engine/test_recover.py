@@ -14,6 +14,7 @@ import pytest
 
 from blackstart.drills.engine import recover
 from blackstart.drills.faults.base import PLAN
+from blackstart.drills.safety import lost_journals
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import JournalError, Refusal, TimedOut
@@ -278,5 +279,5 @@ def test_recover_reverts_faults_recorded_by_root_or_the_current_user_but_not_an_
     found = recover.find_open_faults(harness.drills, "lab")
     listed = replace(found, open=(replace(found.open[0], listed_by=user),))
     monkeypatch.setattr(recover, "find_open_faults", lambda *_, **__: listed)
-    monkeypatch.setattr(recover, "os", SimpleNamespace(geteuid=lambda: 4000))
+    monkeypatch.setattr(lost_journals, "os", SimpleNamespace(geteuid=lambda: 4000))
     assert harness.recover()[0].proof.holds is is_reverted

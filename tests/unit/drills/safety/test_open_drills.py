@@ -9,16 +9,21 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.faults.outlets import SWITCHES
+from blackstart.drills.faults.planned_undo import UndoStepReverter
+from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import mounts_answer
+from blackstart.drills.safety import lost_journals, open_drills
 from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.site_lock import lease_directory
-from blackstart.errors import Refusal, Rejected, UsageError
+from blackstart.errors import Refusal, Rejected, Unreachable, UsageError
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.drills.fault_families import fault_of, shared_site
@@ -155,6 +160,48 @@ def test_unfinished_drill_with_a_lost_journal_blocks_new_drills_until_its_marker
         assert str(unread).endswith(f"then run: rm {entry}")
     entry.unlink()
     assert not find_open_faults(there.drills, "lab", there.leases).unread
+
+
+def lose_journal(harness, *, undone=True, disarmed=True):
+    """Wipe the checkout of a killed drill, whose dead-man timer has done the given steps."""
+    (fault,) = harness.open()
+    if undone:
+        UndoStepReverter().revert(harness.site, fault.plan)
+    if disarmed:
+        harness.site.deadmen.disarm(fault.plan.deadman)
+    shutil.rmtree(harness.drills)
+
+
+def test_drill_is_admitted_once_the_host_confirms_the_undo_of_a_lost_journal(here, monkeypatch):
+    left_broken(here, monkeypatch)
+    lose_journal(here)
+    assert here.run(fault_of("guest-stop"), name="next") == "pass"
+    assert any("its undo is confirmed on nas1" in note for note in here.watcher.notes)
+
+
+@pytest.mark.parametrize(
+    "obstacle", [None, "fault", "timer", "unreachable", "untrusted", "secret", "size"]
+)
+def test_recover_closes_a_lost_journal_only_if_its_undo_is_confirmed(here, monkeypatch, obstacle):
+    if obstacle == "secret":
+        monkeypatch.setattr(open_drills, "mask", lambda _: "***")
+    elif obstacle == "size":
+        monkeypatch.setattr(open_drills, "MOST_BYTES", 10)
+    left_broken(here, monkeypatch)
+    lose_journal(here, undone=obstacle != "fault", disarmed=obstacle != "timer")
+    if obstacle == "unreachable":
+        here.site = replace(here.site, runner=Mock(run=Mock(side_effect=Unreachable("nas1"))))
+    elif obstacle == "untrusted":
+        monkeypatch.setattr(lost_journals, "is_trusted_user", lambda *_: False)
+    here.recover()
+    assert bool(entries(here)) == (obstacle is not None)
+
+
+def test_only_faults_that_end_with_a_boot_are_confirmed_by_one(here):
+    plan = reboot("a1").plan(here.site)
+    assert lost_journals.undo_checks([plan]) == [("a1", lost_journals.HAS_BOOTED)]
+    assert not lost_journals.undo_checks([plan, replace(plan, fault="ups-shutdown")])
+    assert not lost_journals.undo_checks([replace(plan, parameters={SWITCHES: {}})])
 
 
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"journal": 1, "said": ""}'])

@@ -17,5 +17,6 @@ def test_docs_table_lists_every_reason_for_a_drill_verdict_with_its_meaning() ->
 def test_verdict_reason_names_written_by_earlier_releases_are_still_defined() -> None:
     assert {
         *("fault-bit", "fault-lasted", "dead-man", "halted", "record", "invariants", "recovered"),
+        "lease-lost",
         *("blast-radius", "scenario", "stop-condition", "boot", "reverted"),
     } <= set(EngineVerdictReason)
