@@ -8,4 +8,4 @@ INSTALLED = any(
     entry.value == "blackstart.plugin"
     for entry in importlib.metadata.entry_points(group="pytest11")
 )
-pytest_plugins = () if INSTALLED else ("blackstart.plugin",)
+pytest_plugins = () if INSTALLED else ("blackstart.plugin.core",)

@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from blackstart._compat import modules
+from blackstart.plugin.shared_options import share_ansible_options
 from blackstart.plugin.together import YOUNG
 from blackstart.runtime.processes import prepare_for_user_code
 from blackstart.runtime.shipped import PACKAGE
@@ -44,6 +45,11 @@ def pytest_addhooks() -> None:
     """Speed up the imports of the other plugins; pytest calls no hook earlier than this one."""
     modules.install()  # in a fork, pytest has put its finder first
     gc.set_threshold(YOUNG)
+
+
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    """Let testinfra and pytest-ansible load, even if both precede blackstart's entry point."""
+    share_ansible_options(parser, pluginmanager)
 
 
 @pytest.hookimpl(tryfirst=True)

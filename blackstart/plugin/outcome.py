@@ -6,8 +6,9 @@ import re
 import sys
 from collections.abc import Generator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -19,6 +20,7 @@ from blackstart.runtime.redaction import redact
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own
 result has not shown, and whether the drill was refused."""
+_WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
@@ -31,6 +33,7 @@ class ExitCodePlugin:
     unproven: int = 0
     skipped: int = 0
     passed: int = 0
+    uncollected: int = 0
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_makereport(
@@ -75,9 +78,29 @@ class ExitCodePlugin:
         self.usage += exit_code == UsageError.exit_code
         self.failed += exit_code == BlackstartError.exit_code
 
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node: Any) -> None:
+        """Add the counts of a pytest-xdist worker. One that crashed counts as a failure."""
+        counts = getattr(node, "workeroutput", {}).get(_WORKER_COUNTS, {"failed": 1})
+        for name, number in counts.items():
+            setattr(self, name, getattr(self, name) + number)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        """Count the files that cannot be collected; pytest-xdist runs the others regardless."""
+        self.uncollected += report.failed
+
     @pytest.hookimpl(trylast=True)
     def pytest_sessionfinish(self, session: pytest.Session, exitstatus: int) -> None:
         """Set the exit code: 0 passed, 1 failed, 2 usage error, 3 unproven or no test was run."""
+        config = session.config
+        if hasattr(config, "workeroutput"):  # pytest-xdist's controller decides
+            config.workeroutput[_WORKER_COUNTS] = asdict(self)
+            return
+        if config.pluginmanager.has_plugin("dsession"):
+            self.usage += self.uncollected
+            has_reached_maxfail = 0 < (config.option.maxfail or 0) <= session.testsfailed
+            if exitstatus == pytest.ExitCode.INTERRUPTED and has_reached_maxfail:
+                exitstatus = session.exitstatus = pytest.ExitCode.TESTS_FAILED
         if exitstatus == pytest.ExitCode.TESTS_FAILED and not self.failed:
             if self.usage:
                 session.exitstatus = UsageError.exit_code

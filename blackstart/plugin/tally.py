@@ -77,7 +77,7 @@ class DrillSummaryPlugin:
         test.reasons += getattr(report, REASONS, ())
 
     def _result_of(self, report: pytest.TestReport) -> str:
-        if not report.failed:
+        if report.passed or report.skipped:  # other plugins relabel failures, for example "rerun"
             return "ready" if report.passed and self._config.getoption("plan") else report.outcome
         if getattr(report, REFUSED, False):
             return "refused"

@@ -18,13 +18,10 @@ import pytest
 if TYPE_CHECKING:
     from blackstart.model.hosts.boot import HostBootFacts
 
+NO_XDIST = {"numprocesses": 0, "dist": "no", "distload": False, "tx": [], "looponfail": False}
+"""The values of pytest-xdist's options with which one process runs each test once."""
 OVERRIDES = {
-    # pytest-xdist: one process reads the site once, and writes all findings.
-    "numprocesses": 0,
-    "dist": "no",
-    "distload": False,
-    "tx": [],
-    "looponfail": False,
+    **NO_XDIST,  # one process reads the site once, and writes all findings
     # A failing check is a finding and no reason to stop; a file that is not collected is.
     "maxfail": 0,
     "stepwise": False,

@@ -93,6 +93,7 @@ def _start_pytest(
     command = module_command(
         "pytest",
         *("-p", "no:blackstart", "-p", "blackstart.observe.suites.child"),
+        *("-p", "no:pytest-ansible"),  # its options conflict with testinfra's
         f"--blackstart-suite={settings}",
         f"--override-ini=cache_dir={output.with_name('cache')}",
         "--color=no",

@@ -14,8 +14,8 @@ from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxStor
 from blackstart.model.network.dhcp_facts import DhcpAddressRange
 from blackstart.model.outages.operation import parse_act
 from blackstart.model.results.finding import Finding, decide
-from blackstart.plugin import _skip_or_raise_without_guests
 from blackstart.plugin.checks import finding_of
+from blackstart.plugin.core import _skip_or_raise_without_guests
 from tests.support.checks.check_cases import (
     EVERY,
     before_its_store,

@@ -11,7 +11,7 @@ import pytest
 from rich.text import Text
 
 from blackstart.model.values.printable import printable
-from blackstart.plugin import PYTEST_SEQUENCES
+from blackstart.plugin.core import PYTEST_SEQUENCES
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.streams import SanitizedTextStream
 from tests.support.common import inline_pytest

@@ -27,7 +27,7 @@ def test_other(): ...
 def runner(monkeypatch: pytest.MonkeyPatch) -> Runner:
     runner = Runner({"a1": stock_host()})
     site = nullcontext(SimpleNamespace(runner=runner))
-    monkeypatch.setattr("blackstart.plugin.connect_site", lambda *_: site)
+    monkeypatch.setattr("blackstart.plugin.core.connect_site", lambda *_: site)
     clients = {("a1", "postgresql@15-main.service"): ["pantry"]}
     monkeypatch.setattr(LiveServiceLister, "clients", lambda _: clients)
     return runner
