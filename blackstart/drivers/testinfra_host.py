@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
-from typing import Any
+from typing import Any, TypeAlias
 
 from testinfra.backend.base import BaseBackend
 from testinfra.backend.base import CommandResult as TestinfraResult
@@ -18,6 +18,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import Unproven, Unreachable
 from blackstart.pace import paced
 
+TestinfraHost: TypeAlias = Host
 COMMAND_TIMEOUT_S = paced(30.0)
 
 
@@ -51,6 +52,23 @@ def as_testinfra(runner: CommandRunner, name: str, *, timeout_s: float = COMMAND
     host = Host(backend)
     backend.set_host(host)
     return host
+
+
+class DelegatingCommandRunner:
+    """A runner that passes each call to the runner that ``get_runner`` returns at that time."""
+
+    def __init__(self, get_runner: Callable[[], CommandRunner]) -> None:
+        self._get_runner = get_runner
+
+    def run(
+        self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
+    ) -> CommandResult:
+        """Run a command with the current runner."""
+        return self._get_runner().run(host, command, timeout_s=timeout_s, stdin=stdin)
+
+    def forget(self, host: str) -> None:
+        """Drop the current runner's connection to a host."""
+        self._get_runner().forget(host)
 
 
 class NamedTestinfraHost(str, Host):  # type: ignore[misc]

@@ -57,6 +57,7 @@ from blackstart.plugin.fact_fixtures import (
     with_proxmox,
 )
 from blackstart.plugin.file_matches import describe_file_matches
+from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import ExitCodePlugin
 from blackstart.plugin.pytest_private import require_supported_pytest
@@ -363,10 +364,7 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(CustomTestsPlugin(config), "blackstart-own")
         service_drills = ServiceDrillsPlugin(config, inventory, _service_source)
         config.pluginmanager.register(service_drills, "blackstart-services")
-    if inventory is not None and config.getoption("outlook"):
-        from blackstart.plugin.outlook import RunPrecheckPlugin
-
-        config.pluginmanager.register(RunPrecheckPlugin(inventory), "blackstart-outlook")
+        config.pluginmanager.register(LocalHostWarningPlugin(), "blackstart-local-host")
     if file or inventory is not None:
         from blackstart.plugin.accounting import CheckCoverageTracker
         from blackstart.plugin.checks import FindingsPlugin
@@ -406,6 +404,16 @@ def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
     if config.stash.get(UNASKED, False) or overrides_site_fixtures(metafunc):
         return sources.ServiceLister(inventory)
     return sources.LiveServiceLister(inventory, partial(connect_site, config, inventory, None))
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """Register the test loop of ``--outlook`` last, so that no other loop can run a scenario."""
+    config = session.config
+    if INVENTORY in config.stash and config.getoption("outlook"):
+        from blackstart.plugin.outlook import RunPrecheckPlugin
+
+        precheck = RunPrecheckPlugin(config.stash[INVENTORY])
+        config.pluginmanager.register(precheck, "blackstart-outlook")
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:

@@ -60,6 +60,13 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
         report_step(collector.config, "connecting to the site and loading checks")
 
 
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None]:
+    """Remove scenarios that are in ``checks/`` or named by ``addopts``: ``verify`` only reads."""
+    yield
+    items[:] = [item for item in items if item.get_closest_marker("drill") is None]
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Report the name of the check that is starting."""
     report_step(item.config, f"running {item.name}")
