@@ -57,7 +57,7 @@ def _activate(config: pytest.Config, parser: pytest.Parser, args: list[str]) -> 
 
     if not config.pluginmanager.has_plugin(CORE):
         if is_defined(parser, "--inventory"):
-            claim_inventory(args)
+            claim_inventory(config, args)
         _register_core(config.pluginmanager)
     options = parser.parse_known_args(args, namespace=copy.copy(config.option))
     options.confcutdir = config.known_args_namespace.confcutdir

@@ -21,8 +21,9 @@ def is_defined(parser: pytest.Parser, option: str) -> bool:
     return not unknown
 
 
-def claim_inventory(args: list[str]) -> None:
+def claim_inventory(config: pytest.Config, args: list[str]) -> None:
     """Redirect each ``--inventory`` that names a site from the other plugin to blackstart."""
+    config.option.ansible_inventory = None  # testinfra fails on pytest-ansible's default, a list
     for index in site_arguments(args):
         args[index] = args[index].replace("--inventory", PREFIXED_INVENTORY, 1)
 

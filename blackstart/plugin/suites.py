@@ -53,10 +53,7 @@ def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[PytestSuite, ...]
         suites.append(PytestSuite((item.path.parent / own,)))
     config = item.config
     values = {name.replace("_", "-"): config.getoption(name, None) for name in FORWARDED}
-    # The default of pytest-ansible's --ansible-inventory is a list.
-    options = [
-        f"--{name}={value}" for name, value in values.items() if value and isinstance(value, str)
-    ]
+    options = [f"--{name}={value}" for name, value in values.items() if value]
     options += ["--sudo"] * bool(config.getoption("sudo", False))
     for path in config.getoption("testinfra"):
         absolute = Path(os.path.normpath(config.invocation_params.dir / path))
