@@ -17,13 +17,14 @@ import click
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
+from blackstart.drills.safety.journal import FILE_NAME, first_entries
 from blackstart.errors import BlackstartError, Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_hint import SUGGESTED_TERM
 from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.settings import read_settings
-from blackstart.plugin.simulated import DRILLS, NOTHING_PROVEN, WORLD_ALONE
+from blackstart.plugin.simulated import DRILLS, NO_REAL_FAULT, NOTHING_PROVEN, WORLD_ALONE
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.runtime.directories import RACK_INVENTORY, TWIN_DRILLS, site_path
@@ -421,12 +422,14 @@ def simulate(
     drills = Path(DRILLS) if given == site_path(REAL_DRILLS) else given
     began, earlier = time.time(), set(drills.glob("*"))
     code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
-    ran = set(drills.glob("*")) != earlier
+    ran = set(drills.glob("*")) - earlier
     if code != UsageError.exit_code and "--plan" not in pytest_args and ran:
         _write_short_report(drills, began, SIMULATED_HOME)
     _print_log_path(SIMULATED_LOG, pytest_args)
     if code != UsageError.exit_code and not wants_pytest_output(pytest_args):
-        echo(NOTHING_PROVEN)
+        begins = [begin for _, begin in first_entries(drill / FILE_NAME for drill in ran)]
+        is_shipped = begins and not any(begin.get("user_code") for begin in begins)
+        echo(NOTHING_PROVEN if is_shipped else NO_REAL_FAULT)
     return code
 
 

@@ -35,7 +35,7 @@ from blackstart.plugin.census import (
     prepare_checks,
     session_site,
 )
-from blackstart.plugin.drill_options import WAIVED, terms_of
+from blackstart.plugin.drill_options import WAIVED, named_options
 from blackstart.plugin.fact_fixtures import (
     boot_graph,
     boot_prediction,
@@ -62,6 +62,7 @@ from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_abo
 from blackstart.plugin.outcome import ExitCodePlugin
 from blackstart.plugin.pytest_private import require_supported_pytest
 from blackstart.plugin.reruns import NoRerunPlugin
+from blackstart.plugin.results import RESULTS, ScenarioRecordPlugin
 from blackstart.plugin.scenarios import (
     DRILL,
     ScenarioResultPlugin,
@@ -88,6 +89,7 @@ from blackstart.plugin.targets import (
     willing_host,
 )
 from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
+from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
 from blackstart.plugin.verify import NO_XDIST
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
@@ -354,7 +356,7 @@ def pytest_configure(config: pytest.Config) -> None:
         if config.option.drills == DRILLS:
             config.option.drills = str(TWIN_DRILLS)
     config.pluginmanager.register(NoRerunPlugin(), "blackstart-reruns")
-    config.pluginmanager.register(ExitCodePlugin(), "blackstart-outcomes")
+    _register_result_plugins(config)
     planned = _inventory_of(config) if config.stash.get(UNASKED, False) else None
     config.pluginmanager.register(ScenarioResultPlugin(planned), "blackstart-scenarios")
     file, inventory = config.getoption("findings"), config.stash.get(INVENTORY, None)
@@ -389,6 +391,16 @@ def pytest_configure(config: pytest.Config) -> None:
             config, inventory, display, site_to_arm, offline=planned is not None
         )
         config.pluginmanager.register(tally, "blackstart-tally")
+
+
+def _register_result_plugins(config: pytest.Config) -> None:
+    exit_codes = ExitCodePlugin()
+    config.pluginmanager.register(exit_codes, "blackstart-outcomes")
+    config.stash[RESULTS] = ScenarioRecordPlugin(config.stash.get(INVENTORY, None), exit_codes)
+    config.pluginmanager.register(config.stash[RESULTS], "blackstart-results")
+    if config.getoption("plan") or SIMULATED in config.stash:
+        config.stash[USER_CODE] = UserCodePlugin()
+        config.pluginmanager.register(config.stash[USER_CODE], "blackstart-user-code")
 
 
 def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
@@ -570,7 +582,7 @@ def site(
         return
     twins = pytestconfig.stash.get(TWINS, None)
     with twins.connected() if twins else session_site(request.session, inventory) as connected:
-        yield connected
+        yield for_user_code(pytestconfig, connected)
 
 
 @pytest.fixture
@@ -583,7 +595,9 @@ def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     from blackstart.plugin.last_reads import last_reads_of
 
     config = request.config
-    terms = terms_of(request.node, is_unattended=config.getoption("unattended"))
+    results = config.stash[RESULTS]
+    run = results.run_of(request.node)
+    terms = named_options(request.node, site.inventory.site, results.namesakes[request.node.name])
     if (simulated := config.stash.get(SIMULATED, None)) is not None:
         leases = simulated.reset_for_drill(request, terms.directory)
         terms = replace(terms, armed=site.inventory.site, leases=leases, watched=True)
@@ -603,13 +617,13 @@ def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     forecaster = DrillForecaster.for_site(config, site)
     own = suites.suites_of(request.node, request.node.get_closest_marker("drill"))
     made = Drill(
-        site,
+        for_user_code(config, site),
         terms,
         observers,
         _forecaster=forecaster,
         _suites=own,
         _last_reads=last_reads_of(request.session, site),
-        _assertion_errors=(AssertionError, pytest.fail.Exception),
+        _result=run.result if run else None,
     )
     request.node.stash[DRILL] = made
     return made

@@ -104,6 +104,8 @@ class TerminalOutputPlugin:
         reporter = self._config.pluginmanager.getplugin("terminalreporter")
         with self.uncaptured():
             reporter.ensure_newline()
+            if self._config.get_terminal_writer().width_of_current_line:  # a progress letter
+                reporter.write_line("")
             reporter.write_line(printable(line))
             reporter.flush()  # so that a log file gets it immediately, too
 

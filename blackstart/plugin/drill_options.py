@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING
@@ -11,10 +12,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.plugin import settings
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.targets import is_selected_by_name
+from blackstart.plugin.user_code import runs_user_code
 
 if TYPE_CHECKING:
     from blackstart.drills.safety.options import DrillOptions
@@ -29,6 +32,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     from blackstart.drills.safety.options import DrillOptions, unused_path
     from blackstart.drills.safety.site_lock import lease_directory
     from blackstart.model.values.durations import parse_duration
+    from blackstart.plugin.identity import identify
     from blackstart.reports.drill.previous_times import past_drills
 
     config, marker = item.config, item.get_closest_marker("drill")
@@ -55,11 +59,29 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         watched=not is_unattended and bool(is_attended or schedule or not is_ci_job()),
         schedule=schedule,
         test=item.nodeid,
+        test_id=identify(item).node_id,
+        has_user_code=runs_user_code(item.session),
         named=is_selected_by_name(config, item.name.partition("[")[0]),
         settings=settings.checked_settings(item.session),
         duration=settings.duration_of(item, marker),
         want_consent=partial(want_consent, config, item.nodeid),
     )
+
+
+def named_options(item: pytest.Item, site: str, namesakes: Iterable[pytest.Item]) -> DrillOptions:
+    """Return ``terms_of`` a test that is about to run, with its name in the site's record."""
+    from blackstart.plugin.identity import choose_name, recorded_names
+
+    options = terms_of(item, is_unattended=item.config.getoption("unattended"))
+    recorded = recorded_names(options.drills, site)
+    return replace(options, scenario=choose_name(item, namesakes, recorded))
+
+
+def site_kind_of(config: pytest.Config) -> SiteKind:
+    """Return where the drills of this run take place."""
+    if config.getoption("twin"):
+        return SiteKind.TWIN
+    return SiteKind.SIMULATED if config.getoption("simulated") else SiteKind.REAL
 
 
 def is_ci_job() -> bool:

@@ -6,6 +6,7 @@ import os
 import select
 import subprocess
 import termios
+from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from datetime import date
@@ -18,15 +19,18 @@ import pytest
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
-from blackstart.errors import BlackstartError
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
-from blackstart.reports.drill.summary import DrillSummary, stored_summary
+from blackstart.plugin.results import RESULTS
+from blackstart.reports.drill.key_points import unrecovered_subjects
+from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.findings.drill_runs import read_summary
 from blackstart.reports.findings.store import has_record
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.invocation import inventory_file, module_command
@@ -50,9 +54,9 @@ def with_known_state(
     config = request.config
     if DAMAGE in config.stash:
         pytest.skip(config.stash[DAMAGE])
-    if not terms.plan_only:
-        request.addfinalizer(partial(_add_to_record, inventory, terms.drills))
-        request.addfinalizer(partial(_note_damage, config, terms))
+    if (run := config.stash[RESULTS].run_of(request.node)) is not None:
+        run.on_close.append(partial(_note_damage, config))
+        run.on_close.append(lambda _: _add_to_record(inventory, terms.drills))
     site, refuses = request.getfixturevalue("site"), config.getoption("refuse_blockers")
     latest: list[tuple[FaultPlan, list[str]]] = []
 
@@ -157,15 +161,23 @@ def remaining_damage(summary: DrillSummary) -> list[str]:
     if summary.marks.injected_at is None or summary.verdict is not Verdict.FAIL:
         return []
     failed = [*filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))]
+    # A failure of the test's own code does not say that anything is still down.
+    of_test = (
+        EngineVerdictReason.SCENARIO,
+        EngineVerdictReason.SAME_TEST,
+        *summary.custom_invariants,
+    )
+    failed = [failure for failure in failed if failure.name not in of_test]
     if summary.marks.recovered_at is not None:
-        failed = [it for it in failed if it.name in _OF_FINAL_STATE]
-    return [f"{it.target}: {it.reason.partition('; ')[0]}" for it in failed]
+        failed = [failure for failure in failed if failure.name in _OF_FINAL_STATE]
+    causes = [f"{failure.target}: {failure.reason.partition('; ')[0]}" for failure in failed]
+    return causes or sorted(name.partition("/")[2] for name in unrecovered_subjects(summary))
 
 
-def _note_damage(config: pytest.Config, terms: DrillOptions) -> None:
-    with suppress(BlackstartError, OSError, ValueError, LookupError):  # the drill never began
-        if damage := remaining_damage(stored_summary(terms.directory)):
+def _note_damage(config: pytest.Config, directories: Iterable[Path]) -> None:
+    for summary in filter(None, map(read_summary, directories)):
+        if damage := remaining_damage(summary):
             config.stash[DAMAGE] = (
-                f"the run stopped, because {terms.scenario} left damage; still down: "
+                f"the run stopped, because {summary.scenario} left damage; still down: "
                 + join_first_names(damage, 3)
             )

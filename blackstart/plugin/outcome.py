@@ -5,9 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Generator
-from contextlib import suppress
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -20,6 +18,11 @@ from blackstart.runtime.redaction import redact
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own
 result has not shown, and whether the drill was refused."""
+RESULT_CODE, SHOWN = "blackstart_result_code", "blackstart_shown"
+"""Attributes of the teardown's report of a scenario that did not pass: the exit code of the whole
+test, and whether its printed result has all reasons."""
+HAS_RESULT = pytest.StashKey[bool]()
+"""Marks a scenario, whose exit code and JUnit properties come from its result after teardown."""
 _WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
@@ -68,12 +71,15 @@ class ExitCodePlugin:
             setattr(report, EXIT_CODE, exit_code)
             setattr(report, REASONS, _unshown_reasons(report, error))
             setattr(report, REFUSED, isinstance(error, Refusal))
-            self._count_failure(exit_code)
-        if report.when == "call" or (report.when == "setup" and report.failed):
+            if HAS_RESULT not in item.stash:
+                self.count_failure(exit_code)
+        is_decisive = report.when == "call" or (report.when == "setup" and report.failed)
+        if is_decisive and HAS_RESULT not in item.stash:
             item.user_properties += _junit_properties(item, report, error)
         return report
 
-    def _count_failure(self, exit_code: int) -> None:
+    def count_failure(self, exit_code: int) -> None:
+        """Count a test that did not pass."""
         self.unproven += exit_code == Unproven.exit_code
         self.usage += exit_code == UsageError.exit_code
         self.failed += exit_code == BlackstartError.exit_code
@@ -117,11 +123,7 @@ class ExitCodePlugin:
 def _junit_properties(
     item: pytest.Item, report: pytest.TestReport, error: BaseException | None
 ) -> list[tuple[str, object]]:
-    """Return the JUnit XML properties of a drill or check.
-
-    They hold the verdict (JUnit has no "unproven"), the drill's directory and recovery time, and
-    whether it was simulated or ran on twins.
-    """
+    """Return the JUnit XML properties of a check or a planned drill; JUnit has no "unproven"."""
     marked = item.get_closest_marker("drill") or item.get_closest_marker("check")
     if marked is None or report.skipped:
         return []
@@ -134,20 +136,7 @@ def _junit_properties(
         found.append(("drill", used.options.directory.name))
         if used.site.kind is not SiteKind.REAL:
             found.append((used.site.kind.value, "true"))
-        found += _recovery_properties(used.options.directory)
     return found
-
-
-def _recovery_properties(directory: Path) -> list[tuple[str, object]]:
-    """Return a drill's recovery time and budget in seconds; nothing if it has no such time."""
-    from blackstart.drills.safety.drill_cache import READ_ERRORS
-    from blackstart.reports.history.record import read_stored_drill
-
-    with suppress(*READ_ERRORS):
-        attempt = read_stored_drill(directory).attempt
-        if attempt.recovery_s is not None:
-            return [("recovery_s", attempt.recovery_s), ("budget_s", attempt.applied_budget_s)]
-    return []
 
 
 def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> list[str]:

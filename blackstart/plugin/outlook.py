@@ -123,7 +123,9 @@ def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[Ru
 
 def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | None:
     """Return the plan of the scenario's latest drill, at the least strength of the next one."""
-    for journal, _ in journals_of_scenario(terms.drills, inventory.site, terms.scenario):
+    for journal, _ in journals_of_scenario(
+        terms.drills, inventory.site, terms.scenario, terms.test_id
+    ):
         with suppress(JournalError, ValidationError, LookupError):
             plan = PLAN.validate_python(read(journal).of(PLANNED)[0].data["plan"])
             earlier, settings = plan.strength, settings_for(plan.fault, terms.settings)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
+from blackstart.plugin.user_code import has_user_code_run
 
 if TYPE_CHECKING:
     from blackstart.drivers.base import SiteDrivers
@@ -26,6 +27,8 @@ DRILLS = "reports/simulated/drills"
 NOTHING_PROVEN = (
     "SIMULATED: no real machine was contacted, so this proves nothing about the real site"
 )
+NO_REAL_FAULT = "SIMULATED: no real fault was injected, so this proves nothing about the real site"
+"""Replaces ``NOTHING_PROVEN`` if a user's code may have run."""
 EXCLUDED = {
     "unattended": "a simulated drill proves nothing, so it cannot replace a scheduled one",
     "engine": "Dask workers can read only real sites",
@@ -115,4 +118,4 @@ class SimulatedSitePlugin:
         """Print the reminder that nothing was proven, unless ``blackstart drill`` prints it."""
         reporter = config.pluginmanager.getplugin("terminalreporter")
         if reporter is not None and not config.getoption("drill_log"):
-            reporter.write_line(NOTHING_PROVEN)
+            reporter.write_line(NO_REAL_FAULT if has_user_code_run(config) else NOTHING_PROVEN)

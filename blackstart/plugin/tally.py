@@ -9,17 +9,23 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.errors import BlackstartError, UsageError
+from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.values.text import join_first
 from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.display import TerminalOutputPlugin, is_quiet
-from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED
+from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED, RESULT_CODE, SHOWN
+from blackstart.plugin.user_code import has_user_code_run
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
 
 RESULTS = ("passed", "ready", "skipped", "refused", "unproven", "error", "failed")
 """The possible results of a test, from best to worst. ``ready`` is a plan without objections."""
+_BY_EXIT_CODE = {
+    BlackstartError.exit_code: "failed",
+    UsageError.exit_code: "error",
+    Unproven.exit_code: "unproven",
+}
 MOST_NAMES = 6
 _HIDDEN = "shown by blackstart"
 """The category of pytest's statistics for failures that pytest need not print."""
@@ -67,14 +73,19 @@ class DrillSummaryPlugin:
         """Record the result of one phase of a test."""
         if "drill" not in report.keywords and not is_quiet(self._config):
             return
-        if report.passed and report.when != "call":
+        if report.passed and report.when != "call" and not hasattr(report, RESULT_CODE):
             return
-        name = report.nodeid.rpartition("::")[2].removesuffix("[None]")
+        name = report.nodeid.partition("::")[2].removesuffix("[None]")
         test = self._tests.setdefault(report.nodeid, _TestResult(name))
         test.result = max(test.result, self._result_of(report), key=RESULTS.index)
         if report.skipped and isinstance(report.longrepr, tuple):
             test.reasons.append(report.longrepr[2].removeprefix("Skipped: "))
         test.reasons += getattr(report, REASONS, ())
+        result = _BY_EXIT_CODE.get(getattr(report, RESULT_CODE, 0), test.result)
+        if (test.result, result) != ("refused", "unproven"):
+            test.result = result
+        if getattr(report, SHOWN, False):
+            test.reasons.clear()
 
     def _result_of(self, report: pytest.TestReport) -> str:
         if report.passed or report.skipped:  # other plugins relabel failures, for example "rerun"
@@ -82,8 +93,7 @@ class DrillSummaryPlugin:
         if getattr(report, REFUSED, False):
             return "refused"
         exit_code = getattr(report, EXIT_CODE, BlackstartError.exit_code)
-        by_code = {BlackstartError.exit_code: "failed", UsageError.exit_code: "error"}
-        return by_code.get(exit_code, "unproven")
+        return _BY_EXIT_CODE.get(exit_code, "unproven")
 
     def pytest_terminal_summary(self, exitstatus: int) -> None:
         """Print the reasons, and in ``blackstart drill`` also the count and the next step."""
@@ -111,6 +121,7 @@ class DrillSummaryPlugin:
 
     def _print_count(self) -> None:
         from blackstart.model.values.text import count
+        from blackstart.reports.drill.summary import describe_no_change
         from blackstart.reports.drill.terminal import label_style, step_after_plan
 
         counts = Counter(test.result for test in self._tests.values())
@@ -126,8 +137,10 @@ class DrillSummaryPlugin:
             parts.append((number or f"{counts[result]} {result}") + which)
         ran = [it for it in counts if it != "skipped"] or ["skipped"]
         worst = max(ran, key=RESULTS.index).replace("passed", "pass")
-        unchanged = "; this is only a plan, and nothing was changed" * bool(planned)
-        text = ", ".join(parts) + unchanged
+        text = ", ".join(parts)
+        if planned:
+            unchanged = describe_no_change(has_user_code=has_user_code_run(self._config))
+            text += f"; this is only a plan, and {unchanged}"
         self._display.print("result", text, label_style(worst))
         if worst == "ready" and not self._config.getoption("simulated"):
             self._display.print("next", step_after_plan(self._site_to_arm))

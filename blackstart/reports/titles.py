@@ -78,12 +78,15 @@ def fault_title(fault: str) -> str:
 def drill_title(scenario: str, targets: Sequence[str]) -> str:
     """Return "Reboot of pve1" for ``test_node_reboot[pve1]``.
 
-    A user's own scenario gets its title from the name of its function.
+    A user's own scenario gets its title from the name of its function. One that is recorded under
+    its node ID also gets its class, or else its file.
     """
     function, _, parameters = scenario.partition("[")
     subject = parameters.removesuffix("]") or ", ".join(targets)
     if function in SCENARIOS:
         return SCENARIOS[function].format(subject)
+    *places, function = function.split("::")
+    subject = ", ".join(filter(None, (*places[-1:], subject)))
     words = function.removeprefix("test_").replace("_", " ").strip() or function
     return words[:1].upper() + words[1:] + (f" ({subject})" if subject else "")
 

@@ -5,6 +5,7 @@ In a source checkout they are at the top level, and the package has symbolic lin
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from pathlib import Path
 
@@ -82,6 +83,14 @@ def shipped_module_name(file: Path) -> str | None:
             parts = whole.relative_to(directory).with_suffix("").parts
             return ".".join((PACKAGE.name, kind, *parts))
     return None
+
+
+@cache
+def shipped_scenarios(file_name: str) -> frozenset[str]:
+    """Return the names of the tests in a shipped file of scenarios; none for any other name."""
+    file = PACKAGE / "scenarios" / file_name
+    source = file.read_text("utf-8") if file.is_file() else ""
+    return frozenset(re.findall(r"^def (test_\w+)", source, re.MULTILINE))
 
 
 def shipped_counterpart(directory: Path) -> Path | None:

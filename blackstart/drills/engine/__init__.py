@@ -30,16 +30,19 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
+from blackstart.drills.engine.scenario_errors import is_failure, is_interruption
 from blackstart.drills.engine.scenario_lint import (
     LATE,
     NESTED,
     FaultBlockLinter,
     condition_error,
     find_fault_block_at,
+    has_custom_code,
     invariant_argument_errors,
     seconds_error,
     wrong_faults,
 )
+from blackstart.drills.engine.scenario_result import PendingDrill, ScenarioResult
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.source import ScenarioVariableScope
 from blackstart.drills.engine.strength import FaultBlockDuration
@@ -60,6 +63,7 @@ from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.suites.model import PytestSuite
 
@@ -91,7 +95,8 @@ class Drill:
     _forecaster: RecoveryForecaster | None = None
     _suites: tuple[PytestSuite, ...] = ()
     _last_reads: PreviousDrillFactsCache = field(default_factory=PreviousDrillFactsCache)
-    _assertion_errors: tuple[type[BaseException], ...] = (AssertionError,)
+    _result: ScenarioResult | None = None
+    """The result of the test. Without one, a drill's verdict is final when its block ends."""
     _foreseen: tuple[Invariant, ...] = ()
     """All invariants of the running block, if they are known before its fault."""
 
@@ -99,6 +104,11 @@ class Drill:
     def begun(self) -> bool:
         """Whether the scenario has started a drill; a loop over zero targets starts none."""
         return self._started
+
+    @property
+    def is_real(self) -> bool:
+        """Whether faults hit the real site; false in a plan, a simulation and a twin drill."""
+        return self.site.kind is SiteKind.REAL and not self.options.plan_only
 
     @property
     def inventory(self) -> Inventory:
@@ -194,7 +204,8 @@ class Drill:
             raise
 
     def fault(self, fault: Fault, *then: Fault) -> AbstractContextManager[FaultPlan]:
-        """Run a whole drill around a ``with`` block; the fault is active inside the block.
+        """Run a whole drill around a ``with`` block, which starts once the fault has taken
+        effect. A reboot's block therefore runs after the boot.
 
         The ``then`` faults are injected before the block starts, and must end by themselves. Raises
         ``ScenarioError`` or ``Refusal`` before anything is changed, and ``DrillFailed`` or
@@ -245,6 +256,7 @@ class Drill:
             foresight = FaultBlockLinter(place, written, self, type(self), self.inventory)
             wrong += foresight.mistakes(promised=bool(self._invariants))
             block.certain = foresight.certain
+            block.has_custom_code = has_custom_code(written.block.body)
         if wrong:
             raise ScenarioError(wrong)
         if foresight is not None and foresight.complete:
@@ -292,9 +304,7 @@ class Drill:
             stack.callback(unregister_closed_drills, leases, name, self.site.made_at)
             if self._started:  # each further drill of a test gets its own directory
                 self.options = replace(self.options, directory=unused_path(self.options.directory))
-            journal = DrillJournal(self.options.directory, clock)
-            log = DrillLogWriter(journal, self.observer, self.options.directory, twin=is_twin)
-            stack.callback(log.end)
+            log = stack.enter_context(self._logging(faults))
             own = InterruptibleClock(clock)
             self.site = with_present_placement(self.site)
             site, self._started = with_progress_marks(self.site, own), True
@@ -327,6 +337,8 @@ class Drill:
             stopped: BaseException | None = None
             try:
                 run.inject()
+                if block.has_custom_code:
+                    run.note_block_after_boot()
                 yield plan
                 self.blocks.reraise_swallowed_error()
                 block.require_recovers_reached()
@@ -336,7 +348,7 @@ class Drill:
                 stopped = error
             stopped = self._roll_back(run, log, stopped)
             try:
-                if stopped is not None and not isinstance(stopped, Exception):
+                if stopped is not None and is_interruption(stopped):
                     raise stopped
                 run.await_recovery_and_judge(tuple(self._invariants), self._last_reads)
             # the fault is closed, but the journal needs its last entry
@@ -348,11 +360,32 @@ class Drill:
         raise_unless_passed(tuple(log.verdicts))
 
     @contextmanager
+    def _logging(self, faults: tuple[Fault, ...]) -> Iterator[DrillLogWriter]:
+        """Keep a drill's journal open, and add the drill to the test's result."""
+        directory = self.options.directory
+        journal = DrillJournal(directory, self.site.clock)
+        log = DrillLogWriter(journal, self.observer, directory, twin=self.site.twin)
+        if self._result is not None:
+            log.awaits_test = True
+            targets = tuple(dict.fromkeys(fault.target for fault in faults))
+            self._result.drills.append(
+                PendingDrill(log, faults[0].name, targets, self.site.clock, self.options.leases)
+            )
+        try:
+            yield log
+        finally:
+            log.end()
+            if self._result is not None:
+                self._result.on_block_end(directory)
+
+    @contextmanager
     def _tolerating_failed_assertions(self) -> Iterator[None]:
         """End a planned block at a failed assertion, which may depend on the fault."""
         try:
             yield
-        except self._assertion_errors:
+        except BaseException as error:
+            if not is_failure(error):
+                raise
             self.observer.note(ProgressMessage(NOT_ASSERTED, ProgressMessageKind.NOTICE))
 
     def _roll_back(
@@ -369,7 +402,7 @@ class Drill:
             run.record_error(stopped)
         while True:
             try:
-                if stopped is not None and not isinstance(stopped, Exception):
+                if stopped is not None and is_interruption(stopped):
                     log.note(
                         "interrupted: reverting the fault first; interrupt again to exit without "
                         "reverting"

@@ -42,6 +42,7 @@ class FaultContextState:
     - ``at``: its ``FILE:LINE`` in the scenario.
     - ``certain``: the line ranges of its unconditional ``drill.recovers`` calls.
     - ``reached``: the lines of the ``drill.recovers`` calls that have run.
+    - ``has_custom_code``: whether it may do more than declare invariants and wait.
     """
 
     at: str
@@ -50,6 +51,7 @@ class FaultContextState:
     ended_by: BaseException | None = None
     certain: list[range] = field(default_factory=list)
     reached: list[int] = field(default_factory=list)
+    has_custom_code: bool = True
 
     def require_recovers_reached(self) -> None:
         """Raise ``ScenarioError`` if the block ended before an unconditional ``drill.recovers``."""
@@ -58,9 +60,9 @@ class FaultContextState:
                 at = f"{self.at.rpartition(':')[0]}:{lines[0]}"
                 raise scenario_error(TOO_EARLY, at=at)
 
-    def force_exit(self) -> BaseException:
+    def force_exit(self, cause: BaseException | None = None) -> BaseException:
         """Exit a block that the scenario left open, reverting its fault, and return the error."""
-        left = scenario_error(NEVER_LEFT, at=self.at)
+        left = cause or scenario_error(NEVER_LEFT, at=self.at)
         try:
             if self.around is not None:
                 self.around.__exit__(type(left), left, None)

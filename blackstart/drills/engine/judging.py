@@ -9,6 +9,7 @@ from functools import partial
 
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.scenario_errors import is_failure, is_interruption, judge_error
 from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drills.invariants.base import DrillEvidence, Invariant, StateComparingInvariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
@@ -27,6 +28,7 @@ from blackstart.drills.invariants.rows import (
     hosts_in_row,
     judge_row,
 )
+from blackstart.drills.safety.journal import CUSTOM_INVARIANTS
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import describe_error
@@ -131,7 +133,7 @@ class InvariantEvaluator:
         evidence: DrillEvidence,
         hosts: Mapping[str, HostStatesAroundFault],
     ) -> None:
-        """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
+        """Call ``judge_site``; without an invariant that applies, the drill is unproven."""
         if not invariants:
             self.log.record_unproven(
                 EngineVerdictReason.NO_INVARIANTS,
@@ -144,6 +146,15 @@ class InvariantEvaluator:
             )
         ):
             self.log.record_unproven(EngineVerdictReason.NO_INVARIANTS, evidence.target, reason)
+        self.judge_site(invariants, evidence, hosts)
+
+    def judge_site(
+        self,
+        invariants: Sequence[Invariant],
+        evidence: DrillEvidence,
+        hosts: Mapping[str, HostStatesAroundFault],
+    ) -> None:
+        """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
         found = differences_after_drill(evidence)
         noted = apply_tolerances(found, evidence.inventory.tolerate, today)
@@ -187,19 +198,31 @@ class InvariantEvaluator:
     def _evaluate_invariant(
         self, invariant: Invariant, evidence: DrillEvidence
     ) -> tuple[Judgement, ...]:
-        """Evaluate one invariant. If it raises or returns nothing, the result is unproven."""
-        try:
-            judged = tuple(invariant.judge(evidence))
-            why = "" if judged else "it returned no result"
-        except Exception as error:
-            self.log.note_traceback(error)
-            judged, why = (), describe_error(error)
-        if judged:
-            return judged
+        """Evaluate one invariant. A failed assertion fails; an error or no result is unproven."""
         name = str(getattr(invariant, "name", type(invariant).__name__))
-        reason = f"the invariant could not be evaluated: {why}"
-        unproven = Verdict.UNPROVEN
-        return (Judgement(name=name, target=evidence.target, verdict=unproven, reason=reason),)
+        judged: list[Judgement] = []
+        try:
+            judged.extend(invariant.judge(evidence))
+            problem = "" if judged else "it returned no result"
+        except BaseException as error:
+            if is_interruption(error):
+                raise
+            self.log.note_traceback(error)
+            problem = "" if is_failure(error) else describe_error(error)
+            if is_failure(error):
+                # Under the invariant's name, a later pass for another target would not close it.
+                failure = judge_error(error, evidence.target)
+                judged.append(failure.model_copy(update={"reason": f"{name}: {failure.reason}"}))
+        if problem:
+            reason = f"the invariant could not be evaluated: {problem}"
+            judged.append(
+                Judgement(
+                    name=name, target=evidence.target, verdict=Verdict.UNPROVEN, reason=reason
+                )
+            )
+        if not type(invariant).__module__.startswith("blackstart."):
+            self.log.write(CUSTOM_INVARIANTS, names=sorted({item.name for item in judged}))
+        return tuple(judged)
 
     def judge_harm(self, invariants: Sequence[Invariant], evidence: DrillEvidence) -> None:
         """Evaluate only the invariants that show definite damage, in a drill that is unproven.
@@ -208,8 +231,7 @@ class InvariantEvaluator:
         a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
         drill.
         """
-        lasting: list[Invariant] = [it for it in invariants if isinstance(it, NoOomKillsInvariant)]
-        for invariant in (*lasting, never_all_down()):
+        for invariant in (*harm_invariants(invariants), never_all_down()):
             for judgement in invariant.judge(evidence):
                 if judgement.verdict is Verdict.FAIL:
                     self._report_judgement(judgement)
@@ -219,6 +241,11 @@ class InvariantEvaluator:
         self.log.note(
             f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
         )
+
+
+def harm_invariants(invariants: Iterable[Invariant]) -> list[Invariant]:
+    """Return the invariants whose failure is definite even if the fault ended early."""
+    return [invariant for invariant in invariants if isinstance(invariant, NoOomKillsInvariant)]
 
 
 def _may_settle(difference: FactDifference, awaited_hosts: Collection[str]) -> bool:

@@ -14,7 +14,7 @@ from pathlib import Path
 from traceback import format_exception
 from typing import Any
 
-from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal import JUDGED, DrillJournal
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage
 from blackstart.errors import BlackstartError, JournalError, describe_error
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -31,7 +31,8 @@ class DrillLogWriter:
 
     ``lost`` lists the distinct errors that occurred while writing. Once ``rolling_back`` is set,
     write errors are only recorded and not raised, so that they cannot stop the undo. ``twin`` means
-    that the drill runs on twins, where ``recover`` does not apply.
+    that the drill runs on twins, where ``recover`` does not apply. With ``awaits_test``, the
+    final journal entry and ``notify_end`` are left to the test's ``ScenarioResult``.
     """
 
     journal: DrillJournal
@@ -41,6 +42,8 @@ class DrillLogWriter:
     lost: list[str] = field(default_factory=list)
     rolling_back: bool = False
     twin: bool = False
+    awaits_test: bool = False
+    is_judged: bool = False
     _reported_losses: int = 0
 
     def write(self, step: str, **data: Any) -> None:
@@ -66,7 +69,7 @@ class DrillLogWriter:
         try:
             act()
         except Exception as error:
-            self._record_lost_output(error)
+            self.record_lost_output(error)
             if not self.rolling_back:
                 raise
 
@@ -75,9 +78,10 @@ class DrillLogWriter:
         try:
             act()
         except Exception as error:
-            self._record_lost_output(error)
+            self.record_lost_output(error)
 
-    def _record_lost_output(self, error: Exception) -> None:
+    def record_lost_output(self, error: Exception) -> None:
+        """Note an error in writing or displaying, which keeps the drill from passing."""
         several = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
         for reason in map(describe_error, several):
             if reason not in self.lost:
@@ -147,18 +151,34 @@ class DrillLogWriter:
         self.save(name, json.dumps(without_secrets(facts.model_dump(mode="json")), indent=1))
 
     def close(self) -> None:
-        """Write the final journal entry with the verdict. Lost output makes the drill unproven."""
-        self._judge_lost_output()
-        self.write("drill.end", verdict=worst(item.verdict for item in self.verdicts))
+        """Journal the verdict of the block. Lost output makes the drill unproven."""
+        if loss := self.take_lost_output():
+            self.record_judgement(loss)
+        self.is_judged = True
+        verdict = worst(item.verdict for item in self.verdicts)
+        self.write(JUDGED if self.awaits_test else "drill.end", verdict=verdict)
 
     def end(self) -> None:
-        """Close the journal, notify the observer, and report any lost output as unproven."""
+        """Close the journal. Without a test, also notify the observer and judge lost output."""
         self.rolling_back = True
         self._attempt_write(self.journal.close)
-        self._notify_observer(lambda: self.observer.drill_end(self.directory))
-        self._judge_lost_output()
+        if not self.awaits_test:
+            self.notify_end()
+            if loss := self.take_lost_output():
+                self.verdicts.append(loss)
 
-    def _judge_lost_output(self) -> None:
-        reason = self.describe_lost_output()
-        if reason is not None:
-            self.record_unproven(EngineVerdictReason.NOT_RECORDED, self.directory.name, reason)
+    def notify_end(self) -> None:
+        """Notify the observer that the drill has its final verdict."""
+        self._notify_observer(lambda: self.observer.drill_end(self.directory))
+
+    def take_lost_output(self) -> Judgement | None:
+        """Return an unproven judgement for the output errors that none reports yet."""
+        if (reason := self.describe_lost_output()) is None:
+            return None
+        self._reported_losses = len(self.lost)
+        return Judgement(
+            name=EngineVerdictReason.NOT_RECORDED,
+            target=self.directory.name,
+            verdict=Verdict.UNPROVEN,
+            reason=reason,
+        )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
@@ -240,6 +240,39 @@ def stop_conditions(
     return abort_if_halted, abort_if_output_lost
 
 
+def begin_entry(
+    inventory: Inventory, kind: SiteKind, options: DrillOptions, fault: str, targets: Iterable[str]
+) -> dict[str, Any]:
+    """Return the data of a journal's first entry. A real site must be locked."""
+    optional: dict[str, Any] = {
+        "test_id": options.test_id,
+        "user_code": options.has_user_code,
+        "unattended": options.unattended,
+        "unwatched": not (options.watched or options.unattended),
+        "inventory": inventory_file(),
+    }
+    parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
+    if kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
+        parts = {"real": [], "stand_in": [STAND_INS[kind]]}
+    elif not options.plan_only:
+        optional["chain"] = next_chain_link(options.drills, inventory.site).document()
+    return {
+        "format": DRILL_FORMAT,
+        "scenario": options.scenario,
+        **site_fields(inventory.site, kind),
+        "targets": list(targets),
+        "fault": fault,
+        "budget_s": options.budget_s,
+        "hold_s": inventory.hold,
+        "test": options.test,
+        "by": user_at_host(),
+        "parts": parts,
+        "environment": dict(options.environment),
+        "subjects": [item.model_dump(mode="json") for item in subjects_of(inventory)],
+        **{key: value for key, value in optional.items() if value},
+    }
+
+
 def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
     """Plan one fault. On twins, omit the instructions that address the real machines."""
     plan = add_running_guests_to_plan(site, fault.plan(site))
@@ -373,32 +406,10 @@ class DrillPreflight:
 
     def write_first_journal_entry(self) -> None:
         """Write the first journal entry, with everything that reports need from the inventory."""
-        inventory, terms = self.site.inventory, self.terms
-        numbered: dict[str, Any] = {}
-        parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
-        if self.site.kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
-            parts = {"real": [], "stand_in": [STAND_INS[self.site.kind]]}
-        elif not terms.plan_only:
-            numbered["chain"] = next_chain_link(terms.drills, inventory.site).document()
-        self.log.write(
-            "drill.begin",
-            format=DRILL_FORMAT,
-            scenario=terms.scenario,
-            **site_fields(inventory.site, self.site.kind),
-            targets=list(dict.fromkeys(fault.target for fault in self.faults)),
-            fault=self.faults[0].name,
-            budget_s=terms.budget_s,
-            hold_s=inventory.hold,
-            test=terms.test,
-            by=user_at_host(),
-            **({"unattended": True} if terms.unattended else {}),
-            **({} if terms.watched or terms.unattended else {"unwatched": True}),
-            **({"inventory": file} if (file := inventory_file()) else {}),
-            **numbered,
-            parts=parts,
-            environment=dict(terms.environment),
-            subjects=[item.model_dump(mode="json") for item in subjects_of(inventory)],
-        )
+        site = self.site
+        targets = dict.fromkeys(fault.target for fault in self.faults)
+        entry = begin_entry(site.inventory, site.kind, self.terms, self.faults[0].name, targets)
+        self.log.write("drill.begin", **entry)
 
     def _plan_and_run_guards(self) -> tuple[ParameterizedFault, tuple[FaultPlan, ...], SiteFacts]:
         """Plan each fault, run the guards, and return the first fault, the plans and the facts.
@@ -445,7 +456,7 @@ class DrillPreflight:
         if blockers and will_run and not is_decided and terms.confirm is not None:
             question = f"{plans[0].target} may not come back. Run the drill anyway?"
             if not terms.confirm(question):
-                raise Refusal(["blockers: the drill was not confirmed, so nothing was changed"])
+                raise Refusal(["blockers: the drill was not confirmed, so no fault was injected"])
 
     def _prepare_for_recovery(self, requests: Sequence[SafetyGuardContext]) -> None:
         """Record what ``recover`` or a person would need to repair the site after this drill."""

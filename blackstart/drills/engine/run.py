@@ -25,7 +25,7 @@ from blackstart.drills.engine.consoles import ConsoleRecorder
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
-from blackstart.drills.engine.judging import InvariantEvaluator
+from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
 from blackstart.drills.engine.log import DrillLogWriter
@@ -39,6 +39,7 @@ from blackstart.drills.engine.preflight import (
 from blackstart.drills.engine.reminder import MessageThrottle, describe_wait_condition
 from blackstart.drills.engine.resolver_probes import DnsOutageTimer
 from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.engine.scenario_errors import judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import compared_guests, migrated_guests
@@ -63,6 +64,7 @@ from blackstart.drills.faults.restore.judge import (
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
+from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
@@ -203,6 +205,15 @@ class DrillExecutor:
                 if not isinstance(fault, SelfHealingFault) or self._judge_healing(fault):
                     self._follow_ups.inject(self._watch.session, active_at)
         self._block_began_at = self._clock.monotonic()
+
+    def note_block_after_boot(self) -> None:
+        """Say so if a reboot has already ended, because the block cannot see its outage."""
+        plans = (self._plan, *(plan for _, plan in self._follow_ups.planned))
+        booted = [plan.target for plan in plans if kind_of(plan.fault).boots_before_block]
+        if booted and not self._log.verdicts:
+            self._log.write(BLOCK_AFTER_BOOT, targets=booted)
+            text = f"running the scenario's block, after the boot of {', '.join(booted)}"
+            self._log.note(ProgressMessage(text, ProgressMessageKind.WAITING))
 
     def _arm(self, plan: FaultPlan) -> None:
         """Write the undo to the journal, and arm the dead-man timer."""
@@ -356,21 +367,11 @@ class DrillExecutor:
     def _report_errors(self) -> None:
         """Turn the stored errors into judgements, so that the drill cannot pass."""
         while self._errors:
-            judgement = self._judgement_for_error(self._errors[0])
+            judgement = judge_error(self._errors[0], self._fault.target)
             self._log.note(f"{judgement.name}: {judgement.reason}")
             self._log.note_traceback(self._errors[0])
             self._log.record_judgement(judgement)
             del self._errors[0]
-
-    def _judgement_for_error(self, error: BaseException) -> Judgement:
-        name, target, verdict = EngineVerdictReason.SCENARIO, self._fault.target, Verdict.UNPROVEN
-        reason = f"{type(error).__name__}: {error}"
-        if isinstance(error, AssertionError):
-            verdict, reason = Verdict.FAIL, str(error) or "an assertion of the scenario failed"
-        elif isinstance(error, DrillAborted):
-            name, target, reason = error.name, error.target, str(error)
-            verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
-        return Judgement(name=name, target=target, verdict=verdict, reason=reason)
 
     def roll_back(self) -> None:
         """Revert the faults, confirm the result, and remove the dead-man timer.
@@ -504,30 +505,40 @@ class DrillExecutor:
         ``last_reads`` is filled for the next drill.
         """
         self._automounts.resume()
-        bit, confirmed_at = not self._log.verdicts, None
+        # After a failed assertion, the owner and the next drill still need to know what is down.
+        is_cut_short = bool(self._log.verdicts)
+        may_judge = all(
+            (item.name, item.verdict) == (EngineVerdictReason.SCENARIO, Verdict.FAIL)
+            for item in self._log.verdicts
+        )
+        confirmed_at = None
         self._states.record_fault(self._plan, self._began_at)
         try:
-            if bit:
+            if may_judge:
                 with self._clock.watching_abort_conditions(self._halted):
                     confirmed_at = self._wait_for_recovery()
         except DrillAborted as error:
             self.record_error(error)
             self._report_errors()
-            bit = False
+            may_judge = False
         self._stop_probes(confirmed_at)
-        if self._monitors is not None and (self._missing or not bit):
+        if self._monitors is not None and (self._missing or not may_judge):
             self._monitors.silences.end()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
-            bit = bit and self._wait_for_hosts_and_suites(judging)
+            may_judge = may_judge and self._wait_for_hosts_and_suites(judging)
             after = snapshot = judging.wait_for_settled_facts(
                 self._before, compared_guests(self._states.records), self._compared_hosts
             )
-            if bit:
+            if may_judge:
                 after = with_test_leases(self._site, self._log, after)
                 after = with_ipv6_records_after(self._site, self._before, after)
             self._log.save_facts("facts-after.json", after)
-            if bit:
+            if may_judge and is_cut_short:  # an invariant may depend on the fault's full length
+                judging.judge_site(
+                    harm_invariants(invariants), self._build_evidence(after), self._states.records
+                )
+            elif may_judge:
                 judging.report_judgements(self._leases.judge(self._build_evidence(after)))
                 monitors, hosts = self._monitors, self._states.records
                 hosts = monitors.with_results(hosts) if monitors else hosts
@@ -543,11 +554,11 @@ class DrillExecutor:
                 has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
                 if self._monitors is not None and has_failed:
                     self._monitors.report_early_failure(self._began_wall)
-        if bit and self._forecaster is not None:
+        if may_judge and not is_cut_short and self._forecaster is not None:
             score_forecast(self._forecaster, self._log)
         self.close()
         last_reads.hosts = self._states.recovered
-        has_passed = bit and all(item.verdict is Verdict.PASS for item in self._log.verdicts)
+        has_passed = may_judge and all(item.verdict is Verdict.PASS for item in self._log.verdicts)
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
         if has_passed and not (self._suites and self._suites.suites):
             last_reads.facts = snapshot

@@ -178,7 +178,10 @@ SIMPLE = (ast.Expr, ast.Assign, ast.AugAssign, ast.Assert, ast.Return, ast.Raise
 WITHIN = ("recovers", "hold", "hold_until")
 """The drill methods that may only be called inside a ``drill.fault`` block."""
 LATE = "drill.{} after the block of drill.fault has no effect; move it into the block"
-NESTED = "drill.fault blocks cannot be nested; pass both faults to one call: drill.fault(one, two)"
+NESTED = (
+    "drill.fault blocks cannot be nested; put them in sequence or, if the second fault ends by "
+    "itself, pass both faults to one call: drill.fault(one, two)"
+)
 EMPTY = f"this drill has no invariant, and would prove nothing; add {FOR_EXAMPLE}"
 IDLE = "this expression is never executed; use a loop, await it, or add () to call it"
 LAZY = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -214,6 +217,18 @@ def find_fault_block_at(place: ScenarioVariableScope) -> FaultBlockSource | None
             if place.line in _line_range(item.context_expr):
                 return written
     return None
+
+
+def has_custom_code(statements: Iterable[ast.stmt]) -> bool:
+    """Return whether statements do more than declare invariants, hold the fault and write notes."""
+    for statement in statements:
+        match statement:
+            case ast.Expr(value=ast.Call(func=ast.Attribute(attr="recovers" | "hold" | "note"))):
+                continue
+            case ast.If() | ast.For() if not has_custom_code([*statement.body, *statement.orelse]):
+                continue
+        return True
+    return False
 
 
 def _is_fault_call(item: ast.withitem) -> bool:

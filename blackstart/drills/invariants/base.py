@@ -6,7 +6,7 @@ It reads nothing and waits for nothing, so it can be run again on an old drill's
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
@@ -71,8 +71,8 @@ class Invariant(Protocol):
     def name(self) -> str:
         """The invariant's name in terminal output and reports."""
 
-    def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
-        """Evaluate the evidence and return one judgement per target, and at least one."""
+    def judge(self, evidence: DrillEvidence) -> Iterable[Judgement]:
+        """Evaluate the evidence and return or yield one judgement per target, and at least one."""
 
 
 @runtime_checkable

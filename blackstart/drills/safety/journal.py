@@ -10,13 +10,15 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.errors import JournalError
+from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.permissions import private_directory, private_file, sync_directory
 from blackstart.runtime.redaction import without_secrets
@@ -30,6 +32,10 @@ Twin drills set it too, so that versions without twin drills do not count them a
 """
 TWIN_OF = "twin_of"
 """The key in the first entry of a twin drill's journal that names the real site."""
+JUDGED = "drill.judged"
+"""The step that ends a ``drill.fault`` block. ``drill.end`` follows when its test has ended."""
+CUSTOM_INVARIANTS, BLOCK_AFTER_BOOT = "invariants.custom", "block.after-boot"
+"""The steps that name a user's invariants, and say that a user's block missed the outage."""
 BY_HAND = (
     "revert its faults by hand with the rescue commands in the journal, then move the journal "
     "out of this directory"
@@ -179,6 +185,22 @@ def _parse_entry(line: bytes, prev: str) -> DrillJournalEntry | None:
         return DrillJournalEntry(hash=digest, **record)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
+
+
+def recorded_verdict(reading: ParsedDrillJournal) -> Verdict:
+    """Return a drill's verdict. Until its test has ended, only a failure is certain."""
+    if ends := reading.of("drill.end"):
+        return Verdict(ends[-1].data["verdict"])
+    return worst([Verdict.UNPROVEN, *(Verdict(end.data["verdict"]) for end in reading.of(JUDGED))])
+
+
+def first_entries(files: Iterable[Path]) -> Iterator[tuple[Path, dict[str, Any]]]:
+    """Yield each readable journal with the data of its first entry, without verifying it."""
+    for journal in filter(Path.is_file, files):
+        with suppress(OSError, ValueError, LookupError, TypeError):
+            with journal.open("rb") as file:
+                begin = dict(json.loads(file.readline())["data"])
+            yield journal, begin
 
 
 def site_fields(site: str, kind: SiteKind) -> dict[str, Any]:

@@ -94,7 +94,9 @@ class DrillOptions:
 
     - ``budget_s``: the seconds after the injection within which every target must recover.
     - ``directory``: where this drill's files go; ``drills`` is its parent.
-    - ``test``: pytest's node id.
+    - ``scenario``: the name under which the site's record has the test.
+    - ``test``: pytest's node ID; ``test_id`` is the one within the project.
+    - ``has_user_code``: the run has a test, fixture or hook that the user wrote.
     - ``environment``: a description of the machines, for reports.
     - ``waive``: the user's reason for overriding each waived guard.
     - ``attended``: a person is next to the machines.
@@ -135,6 +137,8 @@ class DrillOptions:
     watched: bool = True
     schedule: str = ""
     past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
+    test_id: str = ""
+    has_user_code: bool = False
     has_record: Callable[[], bool] = lambda: True
 
 

@@ -7,7 +7,7 @@ needs a module and a row here. A custom fault registers its own row.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
 from pydantic import AfterValidator
@@ -45,6 +45,7 @@ class FaultKind:
         module: The fault's module, if it defines ``CHANGES`` that a journal may contain.
         steps: Further classes of changes and undo actions that a journal may contain.
         reboots: The machines that the fault takes down boot again.
+        boots_before_block: The fault is confirmed by a new boot, so a scenario's block follows it.
         takes_all_down: Every machine of the site goes down, and each must consent.
         kills: On a node, the kernel's OOM killer ends a guest, a service or a container.
         beside: The fault breaks nothing; it restores backups beside the running site.
@@ -75,6 +76,7 @@ class FaultKind:
     runs: str = ""
     stays_off: bool = False
     stops_guest: bool = False
+    boots_before_block: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -86,22 +88,31 @@ _HOST: tuple[Kind, ...] = ("nodes", "guests")
 
 SHIPPED: Mapping[str, FaultKind] = {
     "reboot": FaultKind(
-        _NODE, reboots=True, fencing="orderly", reverted_by="blackstart.drills.faults.reboot:reboot"
+        _NODE,
+        reboots=True,
+        boots_before_block=True,
+        fencing="orderly",
+        reverted_by="blackstart.drills.faults.reboot:reboot",
     ),
     "power-cut": FaultKind(
         _NODE,
         needs="power-control",
         reboots=True,
+        boots_before_block=True,
         reverted_by="blackstart.drills.faults.reboot:power_cut",
         parameters=(POWER_DURATION,),
     ),
     "hard-reset": FaultKind(
-        _NODE, reboots=True, reverted_by="blackstart.drills.faults.hard_reset:hard_reset"
+        _NODE,
+        reboots=True,
+        boots_before_block=True,
+        reverted_by="blackstart.drills.faults.hard_reset:hard_reset",
     ),
     "cold-start": FaultKind(
         _NODE,
         needs="power-control",
         reboots=True,
+        boots_before_block=True,
         takes_all_down=True,
         reverted_by="blackstart.drills.faults.cold_start:cold_start",
         parameters=(POWER_DURATION,),
@@ -177,6 +188,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     "guest-reboot": FaultKind(
         _GUEST,
         stops_guest=True,
+        boots_before_block=True,
         fencing="never",
         reverted_by="blackstart.drills.faults.guest_reboot:reboot_guest",
     ),

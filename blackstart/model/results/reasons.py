@@ -65,8 +65,13 @@ class EngineVerdictReason(StrEnum):
     SCENARIO = (
         "scenario",
         "unproven or fail",
-        "A command or the scenario raised an error or was interrupted (unproven), or an `assert` "
-        "failed (fail).",
+        "A command or the scenario raised an error or was interrupted (unproven), or an `assert`, "
+        "`pytest.fail` or subtest failed anywhere in the test (fail).",
+    )
+    SAME_TEST = (
+        "same-test",
+        "unproven or fail",
+        "Another drill of the same test did not pass. That drill has the cause and the finding.",
     )
     STOP_CONDITION = (
         "stop-condition",

@@ -16,7 +16,8 @@ from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import append_fix
 
 DRILL_FORMAT = 2
-"""The format of a drill's journal and summary. In format 1, paths and fixes are in sentences."""
+"""The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,
+and the verdict is that of the ``drill.fault`` block, not of its test."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 

@@ -40,6 +40,10 @@ def stage_results(
         shutil.copytree(results, staged, dirs_exist_ok=True)
     drills = {drill.directory.name: drill for drill in contents.all_drills}
     latest = {own.result.drill: own for site in contents.sites for own in site.latest}
+    # A test with several drills is one result.
+    latest = {
+        name: newest for name, newest in latest.items() if newest.result.decided_in not in latest
+    }
     for name in (latest.keys() & drills.keys()) - set(map(drill_of, contents.results)):
         if drills[name].details is not None:
             _generate_result(drills[name].directory, staged)

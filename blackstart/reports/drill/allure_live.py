@@ -16,12 +16,14 @@ import pytest
 from allure_commons.model2 import TestResult
 
 from blackstart.drills.safety.options import ProgressMessage
+from blackstart.drills.safety.scenario_id import function_of
 from blackstart.errors import BlackstartError
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.observe.suites.model import SuiteTestOutcome
 from blackstart.reports.drill import allure_steps
+from blackstart.reports.drill.allure_recorder import not_recorded
 from blackstart.reports.drill.allure_steps import AllureStep
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.summary import DrillSummary, summary_of
@@ -67,6 +69,7 @@ class AllureObserver:
     _open: list[AbstractContextManager[None]] = field(default_factory=list)
     _judging: bool = False
 
+    @not_recorded()
     def phase_begin(self, phase: str, detail: str) -> None:
         """Open an Allure step for the phase."""
         step = allure.step(f"{phase}: {detail}" if detail else phase)
@@ -84,6 +87,7 @@ class AllureObserver:
             kind, error = Unproven, Unproven(f"{phase} was interrupted")
         self._open.pop().__exit__(kind, error, trace)
 
+    @not_recorded()
     def note(self, text: str) -> None:
         """Add a note as a substep of the current phase; judgements become steps at the end."""
         data = ProgressMessage.of(text).data
@@ -95,6 +99,7 @@ class AllureObserver:
             with allure.step(text):
                 pass
 
+    @not_recorded()
     def drill_end(self, directory: Path) -> None:
         """Add labels, invariant results and files; an unreadable journal is still attached."""
         try:
@@ -103,6 +108,8 @@ class AllureObserver:
         except BlackstartError as error:
             allure.attach(str(error), "No summary", allure.attachment_type.TEXT)
         else:
+            if summary.decided_in != summary.id:  # the report has a page for each drill
+                return
             _add_allure_labels(recorded, summary)
             allure.dynamic.description_html(allure_steps.html_description(summary, directory))
             if not allure_commons.plugin_manager.is_registered(_QUESTIONS_FIRST):
@@ -123,7 +130,7 @@ class AllureObserver:
 def _add_allure_labels(recorded: RecordedDrill, summary: DrillSummary) -> None:
     allure.dynamic.epic(allure_steps.EPIC)
     allure.dynamic.feature(summary.fault)
-    allure.dynamic.story(summary.scenario.partition("[")[0])
+    allure.dynamic.story(function_of(summary.scenario))
     allure.dynamic.label(allure_steps.DRILL_LABEL, summary.id)
     # Excluded from the identity by which Allure finds the same drill in past reports.
     allure.dynamic.parameter("fault", summary.fault, excluded=True)
@@ -132,8 +139,13 @@ def _add_allure_labels(recorded: RecordedDrill, summary: DrillSummary) -> None:
     if summary.kind is not SiteKind.REAL:
         allure.dynamic.title(allure_steps.title(summary))
         allure.dynamic.tag(summary.kind.value)
-        # Included in the identity, so that each kind of site has its own trend.
-        allure.dynamic.parameter(allure_steps.WORLD, summary.kind.value)
+
+
+@not_recorded()
+def separate_allure_trend(kind: SiteKind) -> None:
+    """Give each kind of site its own trend. Allure computes the history ID at a test's teardown."""
+    if kind is not SiteKind.REAL:
+        allure.dynamic.parameter(allure_steps.WORLD, kind.value)
 
 
 def _report_step_to_allure(step: AllureStep) -> None:

@@ -16,7 +16,9 @@ from typing import Any
 from allure_commons.logger import AllureFileLogger
 from allure_commons.model2 import (
     Attachment,
+    ExecutableItem,
     Label,
+    Link,
     Parameter,
     Status,
     StatusDetails,
@@ -26,11 +28,13 @@ from allure_commons.model2 import (
 from allure_commons.types import LabelType
 from allure_commons.utils import md5, represent
 
+from blackstart.drills.safety.scenario_id import function_of
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import allure_steps
 from blackstart.reports.drill.allure_steps import AllureStep
+from blackstart.reports.drill.annotations import FOLDER, StoredStep, read_annotations
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import list_causes
 from blackstart.reports.drill.summary import DrillSummary, summary_of
@@ -197,13 +201,41 @@ def write_result(directory: Path, results: Path) -> None:
         )
     ]
     _attach_drill_files(result, summary, directory, logger)
+    annotations = read_annotations(directory)
+    if annotations.name and summary.kind is SiteKind.REAL:
+        result.name = annotations.name
+    result.labels += [Label(name=name, value=value) for name, value in annotations.labels]
+    result.links = [Link(type=kind, url=url, name=name) for kind, url, name in annotations.links]
+    _add_stored_content(result, annotations, directory / FOLDER, logger)
     logger.report_result(result)
 
 
+def _add_stored_content(
+    parent: ExecutableItem, stored: StoredStep, folder: Path, logger: AllureFileLogger
+) -> None:
+    """Add the parameters, attachments and steps that a test has reported itself."""
+    for name, value in stored.parameters.items():
+        parent.parameters.append(Parameter(name=name, value=value, excluded=True))
+    for attachment in stored.attachments:
+        if (file := folder / attachment.file).is_file():
+            source = f"{uuid.uuid4()}-attachment{file.suffix}"
+            logger.report_attached_file(str(file), source)
+            parent.attachments.append(
+                Attachment(name=attachment.name, source=source, type=attachment.media_type)
+            )
+    for inner in stored.steps:
+        step = TestStepResult(
+            name=inner.name, status=inner.status, start=inner.start, stop=inner.stop
+        )
+        step.statusDetails = StatusDetails(message=inner.message) if inner.message else None
+        _add_stored_content(step, inner, folder, logger)
+        parent.steps.append(step)
+
+
 def _allure_full_name(test: str) -> str:
-    path, _, name = test.partition("::")
+    path, *names = test.partition("[")[0].split("::")
     module = path.removesuffix(".py").replace("/", ".")
-    return f"{module}#{name.partition('[')[0]}"
+    return f"{'.'.join((module, *names[:-1]))}#{function_of(test)}"
 
 
 def _test_parameter_id(test: str) -> str:
@@ -215,7 +247,7 @@ def _allure_labels(summary: DrillSummary) -> list[Label]:
     found = {
         LabelType.EPIC: allure_steps.EPIC,
         LabelType.FEATURE: summary.fault,
-        LabelType.STORY: summary.scenario.partition("[")[0],
+        LabelType.STORY: function_of(summary.scenario),
         LabelType.PARENT_SUITE: ".".join(Path(path).parent.parts),
         LabelType.SUITE: Path(path).stem,
         allure_steps.DRILL_LABEL: summary.id,

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
-from blackstart.drills.safety.journal import DrillJournalEntry
+from blackstart.drills.safety.journal import JUDGED, DrillJournalEntry
 from blackstart.model.results.host_comparison import COLUMNS, STEP
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
@@ -29,7 +29,7 @@ from blackstart.reports.drill.directory import (
     read_directory,
     service_logs,
 )
-from blackstart.reports.drill.key_points import key_points_of, recovery_s
+from blackstart.reports.drill.key_points import key_points_of, recovery_s, remarks_on_test
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
@@ -41,7 +41,16 @@ WORLD = "world"
 """The Allure parameter that marks a twin or simulated drill; it sorts after pytest's own."""
 DRILL_LABEL = "drill"
 """The Allure label with the name of the drill's directory."""
-QUIET = {"phase.begin", "phase.end", "judgement", "differences", STEP, "drill.begin", "drill.end"}
+QUIET = {
+    "phase.begin",
+    "phase.end",
+    "judgement",
+    "differences",
+    STEP,
+    "drill.begin",
+    "drill.end",
+    JUDGED,
+}
 
 
 @dataclass
@@ -198,6 +207,8 @@ def measured_parameters(recorded: RecordedDrill, summary: DrillSummary) -> dict[
     parameters = summary.strength.formatted()
     if not summary.twin and (took_s := recovery_s(recorded, summary)) is not None:
         parameters["recovery time"] = format_duration(took_s)
+    for number, drill in enumerate(summary.several.drills if summary.several else (), start=1):
+        parameters[f"drill {number}"] = str(drill)
     if summary.fault_duration_s is not None:
         parameters["measured duration"] = format_duration(summary.fault_duration_s)
     return parameters
@@ -225,6 +236,7 @@ def html_description(summary: DrillSummary, directory: Path) -> str:
         f"<p><b>{summary.verdict.upper()}{mark}</b>: {escape(gist.cause + held)}</p>",
         f"<p><b>Recovery (RTO)</b>: {escape(gist.recovery)}</p>",
     ]
+    text += [f"<p>{escape(remark)}</p>" for remark in remarks_on_test(summary)]
     if summary.strength.values:
         text.append(f"<p><b>Strength</b>: {escape(summary.formatted_strength)}</p>")
     text += [f"<p><b>Untested</b>: {escape(aspect)}</p>" for aspect in summary.strength.untested]

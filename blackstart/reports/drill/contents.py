@@ -1,6 +1,6 @@
 """Select what a report shows: each site's latest results, the latest run, and all earlier drills.
 
-A scenario's own assertion may fail after its drill has passed; the worse verdict counts.
+A drill of format 1 lacks its test's result, so the worse of that and its own verdict counts.
 """
 
 from __future__ import annotations
@@ -197,6 +197,7 @@ def _drills_of_run(
         path
         for path, drill in stored.items()
         if path.name in names
+        or (isinstance(drill, StoredDrill) and drill.attempt.decided_in in names)
         or (isinstance(drill, StoredDrill) and 0 < int(since) <= drill.attempt.started.timestamp())
     ]
 
@@ -222,6 +223,7 @@ def _load_drill(
     reason = summary.reason if summary.verdict is Verdict.PASS else gist.cause
     if summary.open_faults:
         reason = f"{gist.cause}: {summary.reason}"
+    test = test if summary.format == 1 else None
     verdict = worst([summary.verdict, *([test.verdict] if test else [])])
     if test is not None and verdict is not summary.verdict:
         reason = f"the scenario ended with: {test.reason}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
+from itertools import dropwhile
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -12,6 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from blackstart.drills.safety.journal import (
     FILE_NAME,
+    JUDGED,
     TWIN_OF,
     DrillJournalEntry,
     ParsedDrillJournal,
@@ -23,6 +25,7 @@ from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
+from blackstart.model.results import multi_drill
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
@@ -60,21 +63,25 @@ class RecordedDrill:
 
     @cached_property
     def drill_entries(self) -> tuple[DrillJournalEntry, ...]:
-        """The journal entries that the drill itself wrote.
+        """The journal entries up to the end of the drill's block.
 
-        Entries that ``recover`` or a notification added later are left out, because their times are
-        on another process's clock.
+        The test's result is left out, because the rest of the test is no part of the drill's time.
+        So is what ``recover`` or a notification added, on another process's clock.
         """
         entries = self.journal.entries
-        later = [number for number, entry in enumerate(entries) if entry.step in {PUT_BACK, TOLD}]
-        return entries[: later[0]] if later else entries
+        for index, entry in enumerate(entries):
+            if entry.step == JUDGED:
+                return entries[: index + 1]
+            if entry.step in (PUT_BACK, TOLD, multi_drill.STEP):
+                return entries[:index]
+        return entries
 
     @property
     def recover_entries(self) -> tuple[DrillJournalEntry, ...]:
         """The journal entries of ``blackstart recover``; empty if it was not needed."""
-        return tuple(
-            it for it in self.journal.entries[len(self.drill_entries) :] if it.step != TOLD
-        )
+        later = dropwhile(lambda entry: entry.step != PUT_BACK, self.journal.entries)
+        others = (TOLD, "judgement", multi_drill.STEP, "drill.end")
+        return tuple(entry for entry in later if entry.step not in others)
 
     @property
     def last_drill_entry(self) -> DrillJournalEntry:
@@ -98,7 +105,7 @@ class RecordedDrill:
 
     @property
     def end_entry(self) -> DrillJournalEntry | None:
-        """The ``drill.end`` entry; ``None`` if the drill did not finish."""
+        """The ``drill.end`` entry; ``None`` if the drill or its test did not finish."""
         ends = self.journal.of("drill.end")
         return ends[-1] if ends else None
 

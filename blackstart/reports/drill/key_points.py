@@ -9,6 +9,7 @@ from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -73,11 +74,25 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
 def describe_recovered(summary: DrillSummary) -> str:
     """Say what a drill's recovery time covers, which is not everything if a host lost something."""
     if not any(
-        it.name in (CAME_BACK, SUITE, MONITORS_AGREE)
+        it.name in (CAME_BACK, SUITE, MONITORS_AGREE, EngineVerdictReason.SCENARIO)
         for it in summary.judgements_with(Verdict.FAIL)
     ):
         return "everything"
     return f"only the {'timed' if summary.services else 'probed'} hosts and services"
+
+
+def describe_late_block(summary: DrillSummary) -> str:
+    """Say that the user's code in the block missed a reboot's outage, or return ``""``."""
+    machines = ", ".join(summary.block_after_boot)
+    return machines and f"ran after the boot of {machines}, so its code did not see the outage"
+
+
+def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
+    """Yield the sentences that a page needs about the test around a drill."""
+    if summary.several is not None:
+        yield f"This test has one result for {summary.several}."
+    if late_block := describe_late_block(summary):
+        yield f"The scenario's block {late_block}."
 
 
 def warnings_of(summary: DrillSummary) -> Iterator[str]:
@@ -186,9 +201,8 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
     yield from wrong[:MOST]
     if len(wrong) > MOST:
         yield f"{len(wrong) - MOST} more are listed below"
-    if summary.verdict is Verdict.FAIL:
-        ids = " ".join(finding_ids(summary))
+    if ids := " ".join(finding_ids(summary) if summary.verdict is Verdict.FAIL else ()):
         assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
         yield f"assign an owner and a due date: {assign}"
-    elif not summary.plan_only:
+    elif summary.verdict is Verdict.UNPROVEN and not summary.plan_only:
         yield "run the drill again, because this one is unproven"

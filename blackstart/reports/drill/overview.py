@@ -32,7 +32,7 @@ from blackstart.reports.drill import (
 from blackstart.reports.drill.allure_results import environments
 from blackstart.reports.drill.contents import DrillDetails, ReportContents, ReportedDrill
 from blackstart.reports.drill.drill_pages import page_url
-from blackstart.reports.drill.key_points import describe_gaps
+from blackstart.reports.drill.key_points import describe_gaps, remarks_on_test
 from blackstart.reports.drill.latest import count_verdicts, report_headline
 from blackstart.reports.drill.service_times import describe_last
 from blackstart.reports.history.hosts import WORST_FIRST
@@ -244,6 +244,8 @@ def _fill_drill_card(
     else:
         paragraph(head, about, "faint")
         paragraph(card, reason, "fail" if drill.has_open_fault else "")
+    for remark in remarks_on_test(summary):
+        paragraph(card, remark, "faint")
     _add_drill_links(head, drill, allure)
     question_table.add_questions(card, details.rows)
     left = card if details.timeline is None else SubElement(card, "div")
@@ -320,9 +322,10 @@ def _add_drill_links(body: Element, drill: ReportedDrill, allure: AllureLinks) -
     name = drill.directory.name
     line = SubElement(body, "p", {"class": "faint"})
     SubElement(line, "a", href=page_url(name)).text = "Full results"
-    if name in allure.places:
+    test = drill.details.summary.decided_in if drill.details else name
+    if test in allure.places:
         line[0].tail = " · "
-        SubElement(line, "a", href=allure.places[name]).text = "Steps and files"
+        SubElement(line, "a", href=allure.places[test]).text = "Steps and files"
 
 
 def _add_other_tests(body: Element, contents: ReportContents) -> None:

@@ -329,8 +329,9 @@ def _read_journal_if_fault_held(
 
 
 def fault_took_effect(summary: DrillSummary) -> bool:
-    """Return whether a drill ran to its end, and its fault took effect."""
-    return summary.complete and not summary.plan_only and summary.marks.active_at is not None
+    """Return whether a drill's block ran to its end, and its fault took effect."""
+    has_ended = summary.complete or summary.awaits_test
+    return has_ended and not summary.plan_only and summary.marks.active_at is not None
 
 
 def _read_summary(file: Path) -> DrillSummary | None:

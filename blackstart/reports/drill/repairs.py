@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from datetime import datetime
+from functools import partial
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
@@ -15,6 +16,7 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.sites import ReportedSite
+from blackstart.reports.findings.table import describe_closing
 from blackstart.reports.findings.tracked_finding import (
     OWNER,
     UNDECLARED,
@@ -139,16 +141,17 @@ def _next_steps(
     finding: TrackedFinding, site: ReportedSite, now: datetime
 ) -> Iterator[_RepairEvent]:
     if finding.state is FindingState.REPAIRED:
-        yield _RepairEvent("Retested", "not yet; the next drill of this fault and target does that")
+        drill = "scenario" if finding.needs_its_scenario else "fault and target"
+        yield _RepairEvent("Retested", f"not yet; the next drill of this {drill} does that")
     elif fix := finding.present_fix:
         yield _RepairEvent(label_of(fix).capitalize(), for_pasting(fix))
-    if finding.state is FindingState.RUNNING and site.status is not None:
-        command = blackstart_command(
-            f"findings repaired {finding.id}",
-            inventory=site.status.inventory_file,
-            drills=site.status.drills,
-        )
-        yield _RepairEvent("Then", command)
+    if (status := site.status) is not None:
+        command = partial(blackstart_command, inventory=status.inventory_file, drills=status.drills)
+        if finding.state is FindingState.RUNNING:
+            yield _RepairEvent("Then", command(f"findings repaired {finding.id}"))
+        if finding.custom_test:
+            close = command(f"findings close {finding.id}")
+            yield _RepairEvent("To close", describe_closing(finding, close))
     facts = (
         finding.id,
         f"last read {format_minute(finding.checked or finding.seen)}",

@@ -7,6 +7,7 @@ still be active.
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from operator import not_
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -20,16 +21,25 @@ from pydantic import (
 )
 
 from blackstart.drills.safety.guards.base import IN_MEMORY
+from blackstart.drills.safety.journal import (
+    BLOCK_AFTER_BOOT,
+    CUSTOM_INVARIANTS,
+    JUDGED,
+    recorded_verdict,
+)
 from blackstart.drills.safety.open_faults import open_plans_in
+from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.repairs.stored import migrate_fixes
-from blackstart.model.results import host_comparison, monitor_results
+from blackstart.model.results import host_comparison, monitor_results, multi_drill
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
+from blackstart.model.results.multi_drill import MultiDrillResult
 from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -101,9 +111,16 @@ class DrillSummary(SummaryRecord):
     """The result of a drill, as stored in ``summary.json``. Durations are in seconds.
 
     Attributes:
-        test: The pytest node id.
+        scenario: The test's name or, if the site's record has another test of that name, its ID.
+        test: The node ID that pytest gave the test; ``test_id`` is the one within the project.
         started: The start time, in ISO 8601 and UTC.
-        complete: Whether the drill ran to its end.
+        complete: Whether the drill and its test ran to their end.
+        awaits_test: Whether the block has ended, but the test is still running or was killed.
+        not_run: Why the test ended before any fault, if it did.
+        several: The result of the whole test, if that ran several drills.
+        user_code: Whether the run had a test, fixture or hook that the user wrote.
+        custom_invariants: The names of the judgements that the user's invariants made.
+        block_after_boot: The machines that had booted again before the block ran the user's code.
         refused: The reasons of the guards that refused the drill; if any, nothing was changed.
         proof: The evidence that the fault took effect, or that it did not.
         compared: Whether the facts before and after were compared.
@@ -164,6 +181,13 @@ class DrillSummary(SummaryRecord):
     fault_duration_s: float | None = None
     memory: MemoryPressureImpact | None = None
     monitors: MonitoringComparison | None = None
+    test_id: str = Field(default="", exclude_if=not_)
+    awaits_test: bool = Field(default=False, exclude_if=not_)
+    not_run: str = Field(default="", exclude_if=not_)
+    several: MultiDrillResult | None = Field(default=None, exclude_if=not_)
+    user_code: bool = Field(default=False, exclude_if=not_)
+    custom_invariants: tuple[str, ...] = Field(default=(), exclude_if=not_)
+    block_after_boot: tuple[str, ...] = Field(default=(), exclude_if=not_)
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")
@@ -184,6 +208,21 @@ class DrillSummary(SummaryRecord):
             if getattr(self, name) is None:
                 del written[name]
         return written
+
+    @property
+    def identity(self) -> ScenarioId | None:
+        """The identity of the drill's test, if it was recorded."""
+        return ScenarioId.parse(self.test_id, self.test)
+
+    @property
+    def decided_in(self) -> str:
+        """The drill that stands for the test, which is this one unless the test had several."""
+        return self.several.decided_in if self.several else self.id
+
+    @property
+    def has_inherited_verdict(self) -> bool:
+        """Whether the verdict comes from another drill of the same test."""
+        return any(item.name == EngineVerdictReason.SAME_TEST for item in self.invariants)
 
     @property
     def alerting(self) -> AlertingResult:
@@ -274,15 +313,24 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
     values = FaultStrength.model_validate(recorded.first_entry_data(strength.STEP))
     curve = memory_curve_of(recorded)
     monitors = recorded.first_entry_data(monitor_results.STEP)
+    several = recorded.journal.of(multi_drill.STEP)
+    custom = recorded.journal.of(CUSTOM_INVARIANTS)
     return DrillSummary(
         format=begin.data.get("format", 1),
         id=recorded.directory.name,
         scenario=begin.data["scenario"],
         test=begin.data.get("test", begin.data["scenario"]),
+        test_id=begin.data.get("test_id", ""),
+        awaits_test=recorded.end_entry is None and bool(recorded.journal.of(JUDGED)),
+        not_run=recorded.first_entry_data("drill.end").get("not_run", ""),
+        several=MultiDrillResult.model_validate(several[-1].data) if several else None,
+        user_code=begin.data.get("user_code", False),
+        custom_invariants=tuple(name for entry in custom for name in entry.data["names"]),
+        block_after_boot=recorded.first_entry_data(BLOCK_AFTER_BOOT).get("targets", ()),
         site=recorded.site,
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],
-        verdict=_drill_verdict(recorded),
+        verdict=recorded_verdict(recorded.journal),
         reason=_explain_verdict(recorded),
         started=datetime.fromtimestamp(begin.wall, UTC).isoformat(timespec="seconds"),
         began_at=begin.at,
@@ -388,31 +436,34 @@ def _is_plan_only(recorded: RecordedDrill) -> bool:
     return bool(recorded.end_entry and recorded.end_entry.data.get("plan_only"))
 
 
-def _drill_verdict(recorded: RecordedDrill) -> Verdict:
-    end = recorded.end_entry
-    return Verdict.UNPROVEN if end is None else Verdict(end.data["verdict"])
+def describe_no_change(*, has_user_code: bool) -> str:
+    """Say what a plan or a refused drill has left alone; a user's code may have done anything."""
+    return "no fault was injected" if has_user_code else "nothing was changed"
 
 
 def _explain_verdict(recorded: RecordedDrill) -> str:
-    if recorded.end_entry is None:
+    verdict = recorded_verdict(recorded.journal)
+    if recorded.end_entry is None and verdict is not Verdict.FAIL:
         return _describe_interruption(recorded)
-    refused = _refusal_reasons(recorded)
-    if refused:
-        return f"refused, nothing was changed: {'; '.join(refused)}"
+    unchanged = describe_no_change(has_user_code="user_code" in recorded.begin_entry.data)
+    if refused := _refusal_reasons(recorded):
+        return f"refused, {unchanged}: {'; '.join(refused)}"
+    if reason := recorded.first_entry_data("drill.end").get("not_run"):
+        return f"not run, because the test ended before any fault: {reason}"
     if _is_plan_only(recorded):
-        return "only planned, nothing was changed"
-    verdict = _drill_verdict(recorded)
+        return f"only planned, {unchanged}"
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
         return f"all {len(wrong)} results passed"
-    if not wrong:
-        return "no invariant was evaluated"
     wrong = [item for item in wrong if not repeats_comparison(item)] or wrong
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
-    return f"{wrong[0].name} [{wrong[0].target}]: {wrong[0].problem}{more}"
+    causes = (f"{item.name} [{item.target}]: {item.problem}{more}" for item in wrong)
+    return next(causes, "no invariant was evaluated")
 
 
 def _describe_interruption(recorded: RecordedDrill) -> str:
+    if recorded.journal.of(JUDGED):
+        return "the test did not finish: its fault is over, but it is still running or was killed"
     unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
     last_step = recorded.last_drill_entry.step

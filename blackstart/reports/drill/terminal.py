@@ -19,12 +19,14 @@ from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETU
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.invariants.failover import NAME as FAILOVER
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.model.results.fixes import (
     labelled,
 )
 from blackstart.model.results.host_comparison import COPY_OF
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
@@ -33,9 +35,14 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
-from blackstart.reports.drill.key_points import describe_gaps, recovery_s, warnings_of
+from blackstart.reports.drill.key_points import (
+    describe_gaps,
+    describe_late_block,
+    recovery_s,
+    warnings_of,
+)
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
-from blackstart.reports.drill.summary import DrillSummary, stored_summary
+from blackstart.reports.drill.summary import DrillSummary, describe_no_change, stored_summary
 from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
@@ -81,12 +88,24 @@ def lines(
     outcome = _describe_recovery(recorded, summary) if rows else _describe_outcome(summary)
     if warnings := sum(line.label == "warning" for line in details):
         outcome += f"; {count(warnings, 'warning')}"
-    headline = f"{summary.kind.prefix}{summary.scenario}: {outcome}"
     return [
-        LabelledOutputLine(summary.verdict.upper(), headline, brief=True),
+        *_headlines(summary, outcome),
         *(LabelledOutputLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
+
+
+def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLine]:
+    """Yield the verdict. A test with several drills has it once, above its first drill."""
+    name = summary.kind.prefix + summary.scenario
+    if (several := summary.several) is None:
+        yield LabelledOutputLine(summary.verdict.upper(), f"{name}: {outcome}", brief=True)
+        return
+    number = [drill.drill for drill in several.drills].index(summary.id) + 1
+    if number == 1:
+        yield LabelledOutputLine(several.verdict.upper(), f"{name}: {several}", brief=True)
+    fault = f"{summary.fault} {', '.join(summary.targets)}"
+    yield LabelledOutputLine(f"drill {number}", f"{fault}: {outcome}", brief=True)
 
 
 def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledOutputLine]:
@@ -161,9 +180,15 @@ def _describe_outcome(summary: DrillSummary) -> str:
     if summary.verdict is Verdict.PASS:
         return f"{total} passed"
     if summary.refused:
-        return "the drill was refused, and nothing was changed"
+        return f"the drill was refused, and {describe_no_change(has_user_code=summary.user_code)}"
+    if summary.has_inherited_verdict:
+        return "the cause is in another drill of this test"
     if not summary.complete or not summary.invariants:
         return summary.reason
+    causes = {item.name for item in summary.judgements_with(summary.verdict)}
+    if causes == {EngineVerdictReason.SCENARIO}:
+        is_failure = summary.verdict is Verdict.FAIL
+        return "an assertion of the test failed" if is_failure else "the test ended with an error"
     failed = len(summary.judgements_with(Verdict.FAIL))
     unproven = len(summary.judgements_with(Verdict.UNPROVEN))
     parts = [f"{failed} failed"] * bool(failed) + [f"{unproven} unproven"] * bool(unproven)
@@ -196,6 +221,8 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         names_victim = summary.fault == "memory" and summary.marks.active_at is not None
         evidence = summary.proof or "no evidence was recorded"
         yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=names_victim)
+    if late_block := describe_late_block(summary):
+        yield LabelledOutputLine("block", late_block, brief=True)
     if summary.memory is not None:
         yield LabelledOutputLine("memory", summary.memory.describe_memory(), brief=True)
         yield LabelledOutputLine("probes", summary.memory.describe_requests(), brief=True)
@@ -211,11 +238,13 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
         yield LabelledOutputLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
+    wrong = [item for item in wrong if item.name != EngineVerdictReason.SAME_TEST]
     by_reason: dict[tuple[Verdict, str, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
     for item in shown:
         key = item.verdict, item.problem, item.fix
-        by_reason.setdefault(key, []).append(f"{item.name} [{item.target}]")
+        places = item.evidence if item.name == EngineVerdictReason.SCENARIO else ()
+        by_reason.setdefault(key, []).append(" at ".join((f"{item.name} [{item.target}]", *places)))
     for (verdict, problem, fix), names in by_reason.items():
         yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
@@ -334,9 +363,7 @@ def _next_step(summary: DrillSummary) -> str:
     site = "" if on_rack else f" --arm {summary.site}"
     if summary.verdict is Verdict.PASS:
         return blackstart_command("drill --all") + site
-    # A shipped scenario has no file in the user's directory, so it is selected by name.
-    here = Path(summary.test.partition("::")[0]).is_file()
-    selection = [summary.test] if here else ["-k", summary.scenario]
+    selection = select_scenario(summary.scenario, summary.test)
     again = shlex.join([*selection, *summary.strength.options()])
     return blackstart_command(f"drill {again}") + site
 
@@ -423,6 +450,7 @@ PHASES = {
 }
 """The progress line of each phase; ``{}`` stands for the phase's detail."""
 REBOOT_PHASES = PHASES | {"revert": "waiting for the node to boot"}
+HOLD_AFTER_BOOT = "waiting after the boot: {}"
 RESTORE_PHASES = PHASES | {
     "inject": "restoring beside the running site: {}",
     "hold": "testing the restored copies: {}",
@@ -458,6 +486,7 @@ class BriefProgressPrinter:
     summaries: list[DrillSummary] = field(default_factory=list)
     _began: float | None = None
     _written_at: float = 0.0
+    _has_booted: bool = False
     _phases: Mapping[str, str] = field(default_factory=lambda: PHASES)
 
     def phase_begin(self, phase: str, detail: str) -> None:
@@ -468,8 +497,10 @@ class BriefProgressPrinter:
             self._phases = (
                 RESTORE_PHASES if kind.beside else REBOOT_PHASES if only_reboots else PHASES
             )
+            self._has_booted = kind.boots_before_block
         if phase in self._phases:
-            text = self._phases[phase].format(detail)
+            is_late_hold = phase == "hold" and self._has_booted
+            text = (HOLD_AFTER_BOOT if is_late_hold else self._phases[phase]).format(detail)
             self._write_timed(text)
             if phase == "inject" and self._phases is REBOOT_PHASES:
                 text = f"waiting for {detail.partition(' ')[2]} to go down and start again"

@@ -37,7 +37,7 @@ from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 FORMAT = 4
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
 Since format 3, the generated sentences in ``summary.json`` may differ between versions.
-Format 4 added the path, cause and fix of a failure."""
+Format 4 added the path, cause and fix of a failure, and the result and attachments of the test."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[TrackedFinding, ...])
@@ -156,13 +156,13 @@ def _chain_entries(drills: Path, site: str) -> Iterator[HashChainEntry]:
     every = tuple(numbered_drills(drills, site))
     found_next = [*(link.hash for _, link in every[1:]), ""]
     for (directory, link), following in zip(every, found_next, strict=False):
-        entries = journal.read(directory / journal.FILE_NAME).entries
-        ends = [entry.data["verdict"] for entry in entries if entry.step == "drill.end"]
+        reading = journal.read(directory / journal.FILE_NAME)
+        entries = reading.entries
         head = entries[-1].hash
         yield HashChainEntry(
             number=link.number,
             drill=directory.name,
-            verdict=ends[-1] if ends else "unproven",
+            verdict=journal.recorded_verdict(reading).value,
             head=head,
             then=following if any(entry.hash == following for entry in entries) else head,
             after=link.hash,

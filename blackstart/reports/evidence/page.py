@@ -14,8 +14,9 @@ from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, timeline_table
+from blackstart.reports.drill.annotations import add_annotations
 from blackstart.reports.drill.directory import RecordedDrill, service_logs
-from blackstart.reports.drill.key_points import describe_gaps, key_points_of
+from blackstart.reports.drill.key_points import describe_gaps, key_points_of, remarks_on_test
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
@@ -78,6 +79,7 @@ def page(
         ("", "invariant", "target", "evidence"),
         [(item.verdict.value, item.name, item.target, item.reason) for item in summary.invariants],
     )
+    add_annotations(body, recorded.directory)
     for heading, file in service_logs(recorded.directory).items():
         SubElement(body, "h2").text = heading
         SubElement(SubElement(body, "p"), "code").text = file.read_text("utf-8", "replace")
@@ -127,6 +129,8 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
     title = f"{summary.scenario} on {summary.site}"
     headline(body, "h1", summary.verdict, title, recorded.verdict_qualifiers)
     paragraph(body, gist.cause)
+    for remark in remarks_on_test(summary):
+        paragraph(body, remark)
     question_table.add_questions(body, rows_of_drill(recorded, summary))
     if recorded.restarted_by_undo:
         paragraph(body, f"The undo restarted {recorded.restarted_by_undo}.")
@@ -143,6 +147,8 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
 
 
 def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:
+    if summary.test_id:
+        yield "test", summary.test_id
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
     if summary.strength.values:
         yield "strength", summary.formatted_strength

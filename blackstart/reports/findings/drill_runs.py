@@ -14,6 +14,7 @@ from blackstart.drills.faults.base import AFFECTED, PLAN
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.guards.open_writes import COMBINED
 from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.scenario_id import function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
@@ -90,7 +91,7 @@ def time_span(summary: DrillSummary) -> tuple[datetime, datetime]:
 
 def finding_ids(summary: DrillSummary) -> tuple[str, ...]:
     """Return IDs that the ``findings`` commands accept for the failures of a drill."""
-    failures = filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))
+    failures = filterfalse(_repeats_another, summary.judgements_with(Verdict.FAIL))
     ids = (
         id_of((_source(summary), failure.name, _target(summary, failure)), failure.path)
         for failure in failures
@@ -104,19 +105,23 @@ def details_of_drill(summary: DrillSummary) -> FailureDetails:
     arguments = dict.fromkeys(word for suite in suites for word in suite.evidence)
     options = (*arguments, *summary.strength.options())
     return FailureDetails(
-        drill=summary.id, fault=summary.fault, targets=summary.targets, options=options
+        drill=summary.id,
+        fault=summary.fault,
+        targets=summary.targets,
+        options=options,
+        test=summary.identity,
     )
 
 
 def run_of_drill(
     summary: DrillSummary, directory: Path, inventory: Inventory | None = None
 ) -> RecordedRun:
-    """Convert a drill to a ``RecordedRun``. A pass counts only if the fault took effect.
+    """Convert a drill to a ``RecordedRun``. For its passes, see ``_counts_passes``.
 
     With an inventory, a declared item that failed because of a host's loss is part of that loss.
     """
     grouped: dict[tuple[str, str], list[Judgement]] = {}
-    for judgement in filterfalse(repeats_comparison, summary.invariants):
+    for judgement in filterfalse(_repeats_another, summary.invariants):
         key = judgement.name, _target(summary, judgement)
         grouped.setdefault(key, []).append(judgement)
     plan = _plan_digest(summary, directory)
@@ -127,8 +132,30 @@ def run_of_drill(
     began, ended = time_span(summary)
     whole = summary.verdict is Verdict.PASS and fault_took_effect(summary)
     return RecordedRun(
-        _source(summary), summary.id, ended, results, whole, summary.strength, plan, began
+        _source(summary),
+        summary.id,
+        ended,
+        results,
+        whole,
+        summary.strength,
+        plan,
+        began,
+        summary.identity,
     )
+
+
+def _repeats_another(judgement: Judgement) -> bool:
+    return repeats_comparison(judgement) or judgement.name == EngineVerdictReason.SAME_TEST
+
+
+def _counts_passes(summary: DrillSummary) -> bool:
+    """Return whether the fault took effect, and the test's own code ran to its end without error.
+
+    Otherwise the fault may have been cut short, or another drill of the test may have failed.
+    """
+    of_test = (EngineVerdictReason.SCENARIO, EngineVerdictReason.SAME_TEST)
+    has_test_problem = any(judgement.name in of_test for judgement in summary.invariants)
+    return fault_took_effect(summary) and summary.complete and not has_test_problem
 
 
 def _source(summary: DrillSummary) -> str:
@@ -143,14 +170,14 @@ def _combine(
     monitors = summary.monitors if judgements[0].name == MONITORS_AGREE else None
     untested = monitors.untested if monitors else ()
     if Verdict.FAIL not in verdicts:
-        verdict = worst(verdicts) if fault_took_effect(summary) else Verdict.UNPROVEN
+        verdict = worst(verdicts) if _counts_passes(summary) else Verdict.UNPROVEN
         return CheckResultInRun(verdict, unread=untested)
     by_path: dict[str, list[Judgement]] = {}
     for judgement in judgements:
         if judgement.verdict is Verdict.FAIL:
             by_path.setdefault(judgement.path, []).append(judgement)
     causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
-    is_complete = fault_took_effect(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
+    is_complete = _counts_passes(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
     return CheckResultInRun(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
 
 
@@ -164,6 +191,8 @@ def _cause(
         failures[0].name == EngineVerdictReason.NOT_HEALED and summary.marks.reverted_at is not None
     )
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
+    if failures[0].name in summary.custom_invariants:  # its name may mean anything in another test
+        update["plan"] = ""
     details = details.model_copy(update=update)
     return CheckResultInRun(Verdict.FAIL, problem, details=details, fix=fix)
 
@@ -195,7 +224,7 @@ def _fold_symptoms(
 
 def _plan_digest(summary: DrillSummary, directory: Path) -> str:
     """Identify a real drill's faults and targets, without their strength; empty if unknown."""
-    if summary.twin or summary.scenario.partition("[")[0] in REHEARSALS:
+    if summary.twin or function_of(summary.scenario) in REHEARSALS:
         return ""
     try:
         entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)

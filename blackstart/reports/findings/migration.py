@@ -10,6 +10,7 @@ from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.drill_runs import details_of_drill, read_summary, run_of_drill
 from blackstart.reports.findings.strengths import STRONGER
 from blackstart.reports.findings.tracked_finding import (
+    ON_TWINS,
     VERIFY,
     CheckResultInRun,
     FailureDetails,
@@ -25,6 +26,16 @@ def with_drill_details(finding: TrackedFinding, drills: Path, site: str) -> Trac
     if summary := read_summary(drill_directory(drills, finding.found_by)):
         details = details_of_drill(summary)
     return finding.model_copy(update={"details": details})
+
+
+def with_identity(finding: TrackedFinding, drills: Path) -> TrackedFinding:
+    """Add the identity of its scenario to a finding of format 6 or earlier, from its drill."""
+    if not finding.details.drill:
+        return finding
+    summary = read_summary(drill_directory(drills, finding.details.drill))
+    if summary is None or summary.scenario != finding.source.removesuffix(ON_TWINS):
+        return finding
+    return finding.with_details(test=summary.identity)
 
 
 def split_by_cause(finding: TrackedFinding, drills: Path) -> Iterator[TrackedFinding]:

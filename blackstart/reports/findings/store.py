@@ -24,7 +24,7 @@ from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.declarations import has_lost_declaration
 from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
 from blackstart.reports.findings.drill_runs import read_summary, runs_of_drills, runs_of_twin_drills
-from blackstart.reports.findings.migration import split_by_cause, with_drill_details
+from blackstart.reports.findings.migration import split_by_cause, with_drill_details, with_identity
 from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
 from blackstart.reports.findings.tracked_finding import (
     OWNER,
@@ -40,7 +40,7 @@ FORMAT = 7
 ``coverage``, and results no ``origin``, ``path`` or ``services``. Format 3 has no races.
 In format 4, boots have no ``warnings``, and their coverage does not name what is missing.
 Format 5 has one finding for all losses of a host, and no repairs. In format 6, fixes are only
-text, and may be withdrawn."""
+text, and may be withdrawn, and a scenario is known only by its name."""
 WAIT_S, LOOK_S = paced(10.0), 0.05
 """How long a writer waits for the lock, and how often it retries."""
 
@@ -109,6 +109,8 @@ def migrated(book: FindingStore, drills: Path) -> FindingStore:
     findings = [with_drill_details(finding, drills, book.site) for finding in book.findings]
     if book.format <= 5:
         findings = [cause for finding in findings for cause in split_by_cause(finding, drills)]
+    if book.format <= 6:
+        findings = [with_identity(finding, drills) for finding in findings]
     return book.model_copy(update={"format": FORMAT, "findings": tuple(findings)})
 
 

@@ -14,6 +14,7 @@ from enum import StrEnum
 
 from pydantic import Field
 
+from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.races import StartupRace
 from blackstart.model.results.applicability import not_applicable_reasons
@@ -100,6 +101,7 @@ class FailureDetails(Record):
         plan: Identifies the drill's faults and targets, whichever scenario injects them.
         works: Whether the item worked when it was last read.
         retest_failed: Whether a repair has proved wrong, so that only the owner can claim another.
+        test: The identity of the finding's scenario.
         declared_in: The section of the inventory that declared a check's target.
     """
 
@@ -118,6 +120,7 @@ class FailureDetails(Record):
     works: bool = False
     retest_failed: bool = False
     declared_in: str = ""
+    test: ScenarioId | None = None
 
 
 class TrackedFinding(RecordWithFix):
@@ -260,6 +263,17 @@ class TrackedFinding(RecordWithFix):
         """Whether a twin drill found the problem."""
         return self.source.endswith(ON_TWINS)
 
+    @property
+    def custom_test(self) -> str:
+        """The node ID of the finding's scenario, if the user wrote that; otherwise ``""``."""
+        test = self.details.test
+        return "" if test is None or test.is_shipped else test.node_id
+
+    @property
+    def needs_its_scenario(self) -> bool:
+        """Whether a drill of the same faults by another scenario cannot close the finding."""
+        return self.claim in (EngineVerdictReason.SCENARIO, SUITE) or not self.details.plan
+
     def acceptance_reason(self, inventory: Inventory, today: date) -> str:
         """Return the inventory's reason to accept the finding or call it not applicable."""
         declared = not_applicable_reasons(inventory).get(self.key[1:])
@@ -333,16 +347,22 @@ class RecordedRun:
     strength: FaultStrength = field(default_factory=FaultStrength)
     plan: str = ""
     began: datetime | None = None
+    test: ScenarioId | None = None
+
+    def _has_scenario_of(self, finding: TrackedFinding) -> bool:
+        if self.test is not None and finding.details.test is not None:
+            return self.test.matches(finding.details.test)
+        return self.source.removesuffix(ON_TWINS) == finding.source.removesuffix(ON_TWINS)
 
     def repeats(self, finding: TrackedFinding) -> bool:
         """Return whether it has the finding's scenario, or injects the same faults."""
-        is_of_scenario = finding.claim in (EngineVerdictReason.SCENARIO, SUITE)
-        has_same_faults = bool(self.plan) and self.plan == finding.details.plan
-        return self.source == finding.source or (has_same_faults and not is_of_scenario)
+        if self._has_scenario_of(finding):
+            return self.source.endswith(ON_TWINS) == finding.is_of_twins
+        return not finding.needs_its_scenario and self.plan == finding.details.plan
 
     def clears(self, finding: TrackedFinding) -> bool:
         """Return whether a finding passed in it. A real pass also counts for twins."""
-        if not self.repeats(finding) and finding.source != self.source + ON_TWINS:
+        if not (self.repeats(finding) or (finding.is_of_twins and self._has_scenario_of(finding))):
             return False
         if result := self.said.get(finding.key[1:]):
             return result.clears(finding.item)
@@ -418,6 +438,8 @@ def _same_cause(
 def _continued(earlier: TrackedFinding, failure: TrackedFinding) -> TrackedFinding:
     """Return a finding after another failure. One that reopens keeps its owner, not its date."""
     update = earlier.model_dump(include={"source", "owner", "original_id"})
+    if failure.source != earlier.source:
+        failure = failure.with_details(test=earlier.details.test)
     if earlier.closed is not None:
         return failure.model_copy(update=update)
     update |= earlier.model_dump(include={"since", "found_by", "due"})

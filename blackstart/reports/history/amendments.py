@@ -36,7 +36,7 @@ def _amend(line: ScenarioHistory, book: FindingStore) -> ScenarioHistory:
 
 def _unexplained(attempts: list[DrillHistoryEntry], book: FindingStore) -> list[DrillHistoryEntry]:
     """Drop the failures whose causes were removed. The owner's word counts unless they recur."""
-    causes = {attempt.drill: book.findings_of(attempt.drill) for attempt in attempts}
+    causes = {attempt.drill: book.findings_of(attempt.drill_with_cause) for attempt in attempts}
     openings = {(finding.id, finding.since) for own in causes.values() for finding in own}
     times_opened = Counter(finding_id for finding_id, _ in openings)
 

@@ -6,6 +6,7 @@ import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, timedelta
 from itertools import pairwise
+from operator import not_
 from pathlib import Path
 from statistics import median
 
@@ -13,6 +14,7 @@ from pydantic import Field, ValidationError
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
+from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
@@ -170,6 +172,9 @@ class DrillHistoryEntry(Record):
     - ``refused``: whether a guard refused it, so that nothing was changed.
     - ``inventory_budget_s``: the shorter budget from the inventory that applied instead, if any.
     - ``alert_s``: the seconds until the owner's monitoring raised an alert, if it did.
+    - ``not_run``: whether its test ended before any fault.
+    - ``decided_in``: the drill that stands for its test, if that is another one.
+    - ``inherited``: whether its verdict comes from that drill.
     """
 
     drill: str
@@ -191,6 +196,14 @@ class DrillHistoryEntry(Record):
     refused: bool = Field(default=False, exclude_if=lambda refused: not refused)
     alert_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
     inventory_budget_s: float | None = Field(default=None, exclude_if=lambda value: value is None)
+    not_run: bool = Field(default=False, exclude_if=not_)
+    decided_in: str = Field(default="", exclude_if=not_)
+    inherited: bool = Field(default=False, exclude_if=not_)
+
+    @property
+    def drill_with_cause(self) -> str:
+        """The drill whose findings explain this verdict."""
+        return self.decided_in if self.inherited else self.drill
 
     @property
     def applied_budget_s(self) -> float:
@@ -372,6 +385,7 @@ class StoredDrill(Record):
     probed_nodes: tuple[str, ...]
     nodes_down: tuple[str, ...]
     score: ForecastScore | None
+    identity: ScenarioId | None = None
 
 
 def read_stored_drill(directory: Path) -> StoredDrill:
@@ -392,6 +406,7 @@ def read_stored_drill(directory: Path) -> StoredDrill:
         probed_nodes=tuple(probe.subject.removeprefix(NODE) for probe in probes if is_injected),
         nodes_down=tuple(probe.subject.removeprefix(NODE) for probe in down),
         score=summary.score,
+        identity=summary.identity,
     )
 
 
@@ -461,6 +476,9 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
         refused=bool(summary.refused),
         alert_s=summary.alerting.fired_s,
         inventory_budget_s=budget.seconds if budget.key else None,
+        not_run=bool(summary.not_run),
+        decided_in="" if summary.decided_in == summary.id else summary.decided_in,
+        inherited=summary.has_inherited_verdict,
     )
 
 
@@ -469,6 +487,8 @@ def _attempt_on(drill: StoredDrill, nodes: Collection[str]) -> DrillHistoryEntry
 
     A site-wide fault counts only if the node was probed, since it may have been added later.
     """
+    if drill.attempt.inherited:  # its hosts came back, but its test proves nothing for them
+        return drill.attempt.model_copy(update={"hosts": ()})
     probed = drill.probed_nodes if kind_of(drill.fault).takes_all_down else ()
     hosts = tuple(node for node in nodes if node in (*drill.attempt.hosts, *probed))
     went_down = tuple(host for host in hosts if host in drill.nodes_down)
@@ -479,10 +499,15 @@ def group_by_scenario(
     drills: Iterable[StoredDrill], nodes: Collection[str] = ()
 ) -> Iterator[ScenarioHistory]:
     """Group a site's drills, given oldest first, by scenario and target."""
-    grouped: dict[tuple[str, str, tuple[str, ...]], list[DrillHistoryEntry]] = {}
-    for drill in drills:
-        key = drill.scenario, drill.fault, drill.targets
-        grouped.setdefault(key, []).append(_attempt_on(drill, nodes))
+    named = list(_with_current_names(list(drills)))
+    grouped: dict[tuple[str, str, tuple[str, ...]], list[DrillHistoryEntry]] = {
+        (name, drill.fault, drill.targets): [] for name, drill in named if not drill.attempt.not_run
+    }
+    for name, drill in named:
+        # A test that was not run may not know its targets, so it counts for all of them.
+        keys = [key for key in grouped if key[0] == name] if drill.attempt.not_run else []
+        for key in keys or [(name, drill.fault, drill.targets)]:
+            grouped.setdefault(key, []).append(_attempt_on(drill, nodes))
     for (scenario, fault, targets), own in sorted(grouped.items()):
         decided = [item for item in own if item.verdict is not Verdict.UNPROVEN]
         yield ScenarioHistory(
@@ -493,6 +518,22 @@ def group_by_scenario(
             slower=_find_slower(decided),
             flaky=has_flaky_pass(decided[-RECENT:]),
         )
+
+
+def _with_current_names(drills: Sequence[StoredDrill]) -> Iterator[tuple[str, StoredDrill]]:
+    """Yield each drill with its scenario's name. In format 1, several tests could share a name."""
+    by_node_id = {
+        drill.scenario: drill.identity
+        for drill in drills
+        if drill.identity and drill.scenario == drill.identity.node_id
+    }
+    for drill in drills:
+        names = (
+            name
+            for name, identity in by_node_id.items()
+            if drill.identity and identity.matches(drill.identity)
+        )
+        yield next(names, drill.scenario), drill
 
 
 def has_flaky_pass(attempts: Sequence[DrillHistoryEntry]) -> bool:

@@ -99,7 +99,9 @@ class StoredSiteStatus:
         ) -> Iterator[ScenarioHistory]:
             for line in lines:
                 failures, source = open_failures(line.attempts), line.scenario + suffix
-                if not failures or any(self._still_blocks(own.drill, source) for own in failures):
+                if not failures or any(
+                    self._still_blocks(failure.drill_with_cause, source) for failure in failures
+                ):
                     yield line
                 elif line.newest_decided_drill.verdict is PASS:
                     others = tuple(item for item in line.attempts if item.verdict is not FAIL)
@@ -257,7 +259,7 @@ class StoredSiteStatus:
 
     def _present_reason(self, failure: DrillHistoryEntry) -> str:
         """Return why a drill failed or, once that has changed, what still blocks."""
-        findings = self.book.findings_of(failure.drill)
+        findings = self.book.findings_of(failure.drill_with_cause)
         blocking = [finding for finding in findings if finding in self._blocking]
         if blocking and any(finding.state is not FindingState.FAILING for finding in findings):
             return blocking[0].present_problem

@@ -5,6 +5,7 @@ Each problem is one labelled line, so the output works with ``grep`` and without
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any
@@ -181,11 +182,14 @@ def _build_history_table(history: DrillHistory, now: datetime) -> Table:
     table = Table(box=None, pad_edge=False)
     for name in COLUMNS:
         table.add_column(name, overflow="fold")
+    rows = Counter(line.scenario for line in history.lines)
     for line in history.lines:
-        drill = line.reported_drill
+        drill, name = line.reported_drill, line.scenario
+        if rows[name] > 1:
+            name += f" ({line.fault} {', '.join(line.targets)})"
         shown = Text(latest_result_word(line), style=COLOURS[line.verdict])
         table.add_row(
-            Text(f"{line.scenario} {drill.strength.describe()}".rstrip()),
+            Text(f"{name} {drill.strength.describe()}".rstrip()),
             f"{drill.started:%Y-%m-%d}",
             shown,
             _format_optional_duration(drill.recovery_s),
@@ -200,6 +204,8 @@ def latest_result_word(line: ScenarioHistory) -> str:
     """Return the result of the reported drill, in one word."""
     if line.reported_drill.verdict is Verdict.PASS and line.slower:
         return "slower"
+    if line.reported_drill.not_run and not line.flaky:
+        return "not run"
     return "flaky" if line.flaky else line.reported_drill.verdict.value
 
 

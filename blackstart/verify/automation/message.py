@@ -17,7 +17,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import MOST, explain_verdict
-from blackstart.reports.drill.summary import DrillSummary, summary_of
+from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
 
 TITLE, LINE = 150, 300
@@ -46,8 +46,14 @@ def compose_drill_message(
     ``slower`` has a line for each recovery that took longer than usual, and ``more`` has lines
     about the site, which come last. Raises ``LookupError`` if there are no drills.
     """
+    summaries = [(recorded, summary_of(recorded)) for recorded in drills]
+    names = {summary.id for _, summary in summaries}
     by_verdict = sorted(
-        ((recorded, summary_of(recorded)) for recorded in drills),
+        (
+            (recorded, summary)
+            for recorded, summary in summaries
+            if summary.decided_in not in names - {summary.id} or _has_failed_itself(summary)
+        ),
         key=lambda item: [Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS].index(item[1].verdict),
     )
     first, summary = by_verdict[0]
@@ -64,6 +70,10 @@ def compose_drill_message(
     return compose_message(verdict, site, headline, [*lines, *more])
 
 
+def _has_failed_itself(summary: DrillSummary) -> bool:
+    return summary.verdict is Verdict.FAIL and not summary.has_inherited_verdict
+
+
 def compose_message(
     verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()
 ) -> Notification:
@@ -75,11 +85,13 @@ def compose_message(
 
 def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Sum up a drill by what it lost or what refused it; the body has the causes."""
+    if summary.several is not None and summary.verdict is Verdict.PASS:
+        return str(summary.several)
     explanation = explain_verdict(recorded, summary)
     if explanation != summary.reason:
         return explanation
     if summary.refused:
-        return "refused, so nothing was changed"
+        return f"refused, so {describe_no_change(has_user_code=summary.user_code)}"
     missing = (item for host in summary.hosts if host.coverage for item in host.coverage.missing)
     if lost := dict.fromkeys(item.name for item in missing if item.verdict is Verdict.FAIL):
         return f"did not recover: {join_first(lost, MOST)}"
@@ -98,6 +110,8 @@ def _describe_drill(
         if causes and not summary.open_faults
         else f"{heading} {_headline(recorded, summary)}"
     )
+    if summary.several is not None and summary.verdict is not Verdict.PASS:
+        yield f"  {summary.several}"
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
     new = [cause for cause in causes if cause not in listed]

@@ -47,7 +47,8 @@ class DrilledHostStates:
             if (item.name, item.target) == (CAME_BACK, self.name)
         )
         verdict = worst(judgement.verdict for judgement in own)
-        if self.name in summary.targets and summary.verdict is Verdict.FAIL:
+        has_failed = summary.verdict is Verdict.FAIL and not summary.has_inherited_verdict
+        if self.name in summary.targets and has_failed:
             verdict = Verdict.FAIL
         began, ended = time_span(summary)
         return DrillVerdict(drill=summary.id, began=began, ended=ended, verdict=verdict)

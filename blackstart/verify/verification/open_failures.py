@@ -13,6 +13,7 @@ from blackstart.drills.safety.open_faults import (
     find_open_faults,
     open_faults_of_other_sites,
 )
+from blackstart.drills.safety.scenario_id import function_of, select_scenario
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
@@ -97,10 +98,13 @@ def next_steps(
     if item.source != VERIFY:
         method = "a drill" + ON_TWINS * item.is_of_twins
         where = "--twin" if item.is_of_twins else f"--arm {inventory.site}"
-        words = shlex.join([item.source.removesuffix(ON_TWINS), *item.details.options])
-        again = blackstart_command(f"drill {where} -k {words}")
-        if item.source.partition("[")[0] in REHEARSALS:
-            again = blackstart_command(f"{REHEARSALS[item.source.partition('[')[0]]} {where}")
+        scenario = item.source.removesuffix(ON_TWINS)
+        selection = select_scenario(scenario, item.custom_test)
+        again = blackstart_command(
+            f"drill {where} {shlex.join([*selection, *item.details.options])}"
+        )
+        if function_of(scenario) in REHEARSALS:
+            again = blackstart_command(f"{REHEARSALS[function_of(scenario)]} {where}")
     elif item.results[0].is_of_twin:
         twin = "--twin --races" if item.claim == RACES else "--twin"
         method, again = "a twin", blackstart_command(f"verify {twin} --before reboot:{item.target}")
@@ -108,6 +112,8 @@ def next_steps(
     else:
         return (f"last seen {age}, and not shown to be fixed; to close it: {close}",)
     what = "all races of this host" if len(item.details.races) > 1 else "it"
+    if item.custom_test and item.needs_its_scenario:
+        what = "it, as you must if its test was renamed or deleted"
     if item.checked is not None:
         age += f", and last read {format_age(item.checked, now)}"
     repair = [repair_step([item])] if item.source != VERIFY and item.blocks else []

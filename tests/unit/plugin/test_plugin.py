@@ -192,7 +192,7 @@ def test_a_site_that_cannot_be_reached_is_3(pytester: pytest.Pytester) -> None:
         pytester, "--arm", "lab", "-k", "reboot and a1", lies="partitions={'a1': (0.0, 9e9)}"
     )
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["UNPROVEN*nothing was changed"])
+    result.stdout.fnmatch_lines(["UNPROVEN*no fault was injected"])
 
 
 def test_a_reference_to_nothing_is_2(pytester: pytest.Pytester) -> None:

@@ -17,6 +17,7 @@ from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.options import DrillOptions
+from blackstart.drills.safety.scenario_id import function_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least
@@ -76,7 +77,7 @@ class SiteArmedGuard:
             return None
         if request.terms.plan_only and request.terms.armed is None:
             return SafetyGuardApproval(
-                f"a plan changes nothing; to run the drill, add --arm {site}"
+                f"a plan injects no fault; to run the drill, add --arm {site}"
             )
         given = (
             "the site is not armed for drills"
@@ -113,7 +114,7 @@ class TargetConsentGuard:
                 values = FaultStrength(values=excess).describe()
                 return f"the consent of {target} to {plan.fault} does not allow {values}; {hint}"
         if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
-            scenario = request.terms.scenario.partition("[")[0]
+            scenario = function_of(request.terms.scenario)
             return f"{why}, so this drill runs only when selected by name: -k {scenario}"
         return _refuse_service(request.site, plan, today)
 

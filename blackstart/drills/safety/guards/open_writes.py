@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from dataclasses import replace
-from pathlib import Path
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas_clients import affected_mounts
@@ -20,6 +19,7 @@ from blackstart.drills.safety.guards.base import (
     unreadable_refusal,
 )
 from blackstart.drills.safety.options import DrillOptions
+from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of
@@ -93,9 +93,7 @@ def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> s
     # A twin is read over ssh, so a NAS without a login cannot have one.
     if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
         return ""
-    # A shipped scenario has no file in the user's directory, so it is selected by name.
-    is_local = Path(terms.test.partition("::")[0]).is_file()
-    selection = [terms.test] if is_local else ["-k", terms.scenario]
+    selection = select_scenario(terms.scenario, terms.test)
     arguments = shlex.join(["drill", "--twin", *selection, *plan.strength.options()])
     return f". To drill copies of the machines instead, run: {blackstart_command(arguments)}"
 

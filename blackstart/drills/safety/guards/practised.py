@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -14,9 +12,11 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardContext,
 )
 from blackstart.drills.safety.guards.switches import require_proven_switches
-from blackstart.drills.safety.journal import journals, read
+from blackstart.drills.safety.journal import first_entries, journals, read, recorded_verdict
+from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import STEP, FaultStrength
+from blackstart.model.results import multi_drill
 from blackstart.model.results.verdict import Verdict
 from blackstart.runtime.invocation import blackstart_command
 
@@ -42,7 +42,7 @@ class PassedAttendedRunsGuard:
         if not terms.unattended:
             return SafetyGuardApproval(WATCHED if terms.watched else UNWATCHED)
         site, strength = request.site.inventory.site, request.plan.strength
-        passed = count_watched_passes(terms.drills, site, terms.scenario, strength)
+        passed = count_watched_passes(terms.drills, site, terms.scenario, strength, terms.test_id)
         if passed >= NEEDED:
             return SafetyGuardApproval(
                 f"this drill has passed {NEEDED} times while a person watched"
@@ -61,16 +61,16 @@ class PassedAttendedRunsGuard:
 
 
 def count_watched_passes(
-    drills: Path, site: str, scenario: str, strength: FaultStrength | None = None
+    drills: Path, site: str, scenario: str, strength: FaultStrength | None = None, test_id: str = ""
 ) -> int:
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
-    A pass below ``strength`` or with a damaged journal does not count. Raises
-    ``JournalError`` if the directory cannot be read.
+    A test with several drills counts once. A pass below ``strength`` or with a damaged journal does
+    not count. Raises ``JournalError`` if the directory cannot be read.
     """
-    passed = 0
-    for journal, begin in journals_of_scenario(drills, site, scenario):
-        if passed == NEEDED:
+    passes: set[str] = set()
+    for journal, begin in journals_of_scenario(drills, site, scenario, test_id):
+        if len(passes) == NEEDED:
             break
         if begin.get("unattended") or begin.get("unwatched"):
             continue
@@ -78,24 +78,28 @@ def count_watched_passes(
             reading = read(journal)
         except JournalError:
             continue
-        values, end = (
-            steps[-1].data if (steps := reading.of(step)) else {} for step in (STEP, "drill.end")
+        values, test = (
+            steps[-1].data if (steps := reading.of(step)) else {}
+            for step in (STEP, multi_drill.STEP)
         )
-        if end.get("verdict") == Verdict.PASS:
-            passed += FaultStrength.model_validate(values).covers(strength or FaultStrength())
-    return passed
+        is_strong = FaultStrength.model_validate(values).covers(strength or FaultStrength())
+        if recorded_verdict(reading) is Verdict.PASS and is_strong:
+            passes.add(test.get("decided_in", journal.parent.name))
+    return len(passes)
 
 
 def journals_of_scenario(
-    drills: Path, site: str, scenario: str
+    drills: Path, site: str, scenario: str, test_id: str = ""
 ) -> Iterator[tuple[Path, dict[str, Any]]]:
     """Yield a scenario's journals, newest first, each with the data of its first entry.
 
     Only that entry is read, so the caller must still verify a journal before trusting it.
     """
-    for journal in filter(Path.is_file, reversed(tuple(journals(drills)))):
-        with suppress(OSError, ValueError, LookupError, TypeError):
-            with journal.open("rb") as file:
-                begin = json.loads(file.readline())["data"]
-            if (begin["site"], begin["scenario"]) == (site, scenario):
-                yield journal, begin
+    wanted = ScenarioId.parse(test_id)
+    for journal, begin in first_entries(reversed(tuple(journals(drills)))):
+        recorded = ScenarioId.from_journal(begin)
+        is_same = (
+            wanted.matches(recorded) if wanted and recorded else begin.get("scenario") == scenario
+        )
+        if is_same and begin.get("site") == site:
+            yield journal, begin

@@ -12,7 +12,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.drills.safety.journal import ParsedDrillJournal, journals, read
+from blackstart.drills.safety.journal import ParsedDrillJournal, journals, read, recorded_verdict
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import JournalError
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -83,7 +83,7 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
                 continue
             if used != identity or _casts_doubt(reading):
                 return False
-            passed = any(it.data.get("verdict") == Verdict.PASS for it in reading.of("drill.end"))
+            passed = recorded_verdict(reading) is Verdict.PASS
             if passed and plan["fault"] == "power-cut" and len(reading.of(PLANNED)) == 1:
                 return True
     return False

@@ -1,0 +1,66 @@
+"""Turn an exception from a scenario's code into a judgement."""
+
+from __future__ import annotations
+
+import re
+import sys
+import sysconfig
+from traceback import walk_tb
+
+from blackstart.drills.engine.clock import DrillAborted
+from blackstart.errors import Found, format_location
+from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.runtime.redaction import mask
+from blackstart.runtime.shipped import PACKAGE
+
+MAX_REASON = 2000
+_COLOUR = re.compile(r"\x1b\[[\d;]*m")
+_LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"), "<")
+
+
+def is_failure(error: BaseException) -> bool:
+    """Return whether an exception is a failed assertion, or a group that contains one."""
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(is_failure, error.exceptions))
+    pytest = sys.modules.get("pytest")  # ``recover`` imports this package, and must start quickly
+    if pytest is not None and isinstance(error, pytest.fail.Exception):
+        return not isinstance(error, pytest.xfail.Exception)
+    return isinstance(error, AssertionError | Found)
+
+
+def is_interruption(error: BaseException) -> bool:
+    """Return whether an exception, such as Ctrl-C or a skip, must reach pytest without delay."""
+    return not isinstance(error, Exception) and not is_failure(error)
+
+
+def judge_error(error: BaseException, target: str) -> Judgement:
+    """Return a failure for a failed assertion, and an unproven judgement for any other error."""
+    if isinstance(error, DrillAborted):
+        verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
+        return Judgement(name=error.name, target=error.target, verdict=verdict, reason=str(error))
+    reason = mask(_COLOUR.sub("", _describe(error)))
+    return Judgement(
+        name=EngineVerdictReason.SCENARIO,
+        target=target,
+        verdict=Verdict.FAIL if is_failure(error) else Verdict.UNPROVEN,
+        reason=reason if len(reason) <= MAX_REASON else f"{reason[:MAX_REASON]}...",
+        evidence=_user_locations(error)[-1:],
+    )
+
+
+def _describe(error: BaseException) -> str:
+    if isinstance(error, BaseExceptionGroup):
+        return "; ".join(map(_describe, error.exceptions))
+    if is_failure(error):
+        return str(error) or "an assertion of the scenario failed"
+    return f"{type(error).__name__}: {error}".removesuffix(": ")
+
+
+def _user_locations(error: BaseException) -> tuple[str, ...]:
+    """Return ``FILE:LINE`` for each frame of an error's traceback that is not in a library."""
+    return tuple(
+        format_location(frame.f_code.co_filename, line)
+        for frame, line in walk_tb(error.__traceback__)
+        if not frame.f_code.co_filename.startswith(_LIBRARIES)
+    )

@@ -1,0 +1,37 @@
+"""The one result of a test that ran several drills. Each of their journals has a copy."""
+
+from __future__ import annotations
+
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Record
+
+STEP = "test.drills"
+
+
+class DrillOfTest(Record):
+    """One drill of a test. ``verdict`` leaves out the other drills, and is ``None`` if refused."""
+
+    drill: str
+    fault: str
+    targets: tuple[str, ...]
+    verdict: Verdict | None
+    recovery_s: float | None
+
+    def __str__(self) -> str:
+        outcomes = {Verdict.FAIL: "failed", Verdict.UNPROVEN: "unproven", None: "refused"}
+        parts = [outcomes[self.verdict]] if self.verdict in outcomes else []
+        if self.recovery_s is not None:
+            parts.append(f"back in {format_duration(self.recovery_s)}")
+        return f"{self.fault} {', '.join(self.targets)} ({', '.join(parts) or 'no outage timed'})"
+
+
+class MultiDrillResult(Record):
+    """A test's verdict and its drills in order. ``decided_in`` is the drill that has the cause."""
+
+    verdict: Verdict
+    decided_in: str
+    drills: tuple[DrillOfTest, ...]
+
+    def __str__(self) -> str:
+        return f"{len(self.drills)} drills: {', '.join(map(str, self.drills))}"

@@ -1,0 +1,67 @@
+"""Record a scenario that ended before any fault, so that no view shows its earlier pass."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import closing, nullcontext
+
+import pytest
+
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.preflight import begin_entry
+from blackstart.drills.engine.scenario_errors import judge_error
+from blackstart.drills.engine.scenario_result import PendingDrill
+from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import BlackstartError, Refusal, ScenarioError, UsageError
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.plugin.display import drill_observers
+from blackstart.plugin.drill_options import named_options, site_kind_of
+from blackstart.plugin.scenarios import DRILL
+from blackstart.plugin.targets import lacks_target, target_of
+
+
+def record_not_run(
+    item: pytest.Item, inventory: Inventory, namesakes: Sequence[pytest.Item], error: BaseException
+) -> list[PendingDrill]:
+    """Write a journal with the reason, and return its drill.
+
+    Nothing is written for a wrong command line or a test without a target, which say nothing about
+    the scenario, or while another run has locked the site.
+    """
+    marker = item.get_closest_marker("drill")
+    is_misuse = isinstance(error, UsageError) and not isinstance(error, ScenarioError)
+    has_target = not lacks_target(item) and item.get_closest_marker("skip") is None
+    if marker is None or is_misuse or not has_target:
+        return []
+    drill = item.stash.get(DRILL, None)
+    kind = drill.site.kind if drill else site_kind_of(item.config)
+    clock = drill.site.clock if drill else SystemClock()
+    fault = str(marker.kwargs.get("fault", "unknown"))
+    targets = (target_of(item) or inventory.site,)
+    try:
+        options = drill.options if drill else named_options(item, inventory.site, namesakes)
+        lock = hold_site_lock(inventory.site, options.scenario, clock, options.leases)
+        with (
+            lock if kind is SiteKind.REAL else nullcontext(),
+            closing(DrillJournal(options.directory, clock)) as journal,
+        ):
+            journal.write("drill.begin", **begin_entry(inventory, kind, options, fault, targets))
+            refused = error.reasons if isinstance(error, Refusal) else []
+            reason = _describe(error)
+            journal.write("drill.end", verdict=Verdict.UNPROVEN, not_run=reason, refused=refused)
+    except (BlackstartError, ValueError, TypeError):  # pytest reports a wrong marker, too
+        return []
+    observer = drill_observers(item.config, clock, simulated=kind is SiteKind.SIMULATED)
+    log = DrillLogWriter(journal, observer, options.directory)
+    return [PendingDrill(log, fault, targets, clock, options.leases)]
+
+
+def _describe(error: BaseException) -> str:
+    if isinstance(error, BlackstartError):
+        return str(error)
+    judgement = judge_error(error, "")
+    return ": ".join((*judgement.evidence, judgement.reason))

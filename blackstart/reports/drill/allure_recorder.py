@@ -1,0 +1,225 @@
+"""Record what a test sends to Allure's API, even without ``--alluredir``, and mask its secrets."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+import allure_commons
+from allure_commons.model2 import ExecutableItem, StatusDetails, TestResult, TestResultContainer
+from allure_commons.types import AttachmentType, ParameterMode
+from allure_commons.utils import now, represent
+from allure_pytest.utils import get_status
+
+from blackstart.model.results.verdict import Verdict
+from blackstart.reports.drill.allure_results import STATUS
+from blackstart.reports.drill.annotations import ScenarioAnnotations, StoredAttachment, StoredStep
+from blackstart.runtime.redaction import mask, without_secrets
+
+MAX_ATTACHMENT, MAX_TOTAL = 2 << 20, 20 << 20
+"""The bytes that are stored of one attachment, and of all attachments of a test."""
+MAX_ITEMS = 1000
+"""How many steps and attachments of a test are stored."""
+MAX_TEXT = 2000
+"""The characters that are stored of a name, message or parameter."""
+TOO_LARGE = (
+    f"[omitted by blackstart: it stores {MAX_ATTACHMENT >> 20} MiB of an attachment, and "
+    f"{MAX_TOTAL >> 20} MiB for a test]"
+)
+TOO_MANY = f"[omitted by blackstart: it stores {MAX_ITEMS} steps and attachments for a test]"
+_LONGEST_SECRET = 4096
+_is_built_in = ContextVar("is_built_in", default=False)
+
+
+@contextmanager
+def not_recorded() -> Iterator[None]:
+    """Mark calls of Allure's API as blackstart's own, which a report rebuilds from the journal."""
+    token = _is_built_in.set(True)
+    try:
+        yield
+    finally:
+        _is_built_in.reset(token)
+
+
+class AllureRecorder:
+    """An Allure plugin for one test. It also masks what Allure writes to ``results``.
+
+    Attributes:
+        files: The content of each attachment, by file name.
+        outcome: The test's verdict and its reason, which replace the status that Allure has seen.
+    """
+
+    def __init__(self, results: Path | None, link_patterns: Mapping[str, str]) -> None:
+        self.annotations = ScenarioAnnotations()
+        self.files: dict[str, bytes] = {}
+        self.outcome: tuple[Verdict, str] | None = None
+        self._results = results
+        self._link_patterns = link_patterns
+        self._open_steps: dict[int, dict[str, StoredStep]] = defaultdict(dict)
+        self._items = 0
+        self._lock = threading.Lock()
+
+    def _next_parent(self) -> StoredStep | None:
+        """Count a new step or attachment, and return its parent unless it is not to be stored."""
+        if _is_built_in.get():
+            return None
+        self._items += 1
+        if self._items == MAX_ITEMS + 1:
+            self.annotations.steps.append(StoredStep(name=TOO_MANY, status="skipped"))
+        open_steps = self._open_steps[threading.get_ident()].values()
+        return next(reversed(open_steps), self.annotations) if self._items <= MAX_ITEMS else None
+
+    @allure_commons.hookimpl
+    def start_step(self, uuid: str, title: str, params: Mapping[str, str]) -> None:
+        """Open a step below this thread's current one."""
+        if (parent := self._next_parent()) is not None:
+            step = StoredStep(name=_text(title), start=now(), parameters=_parameters(params))
+            parent.steps.append(step)
+            self._open_steps[threading.get_ident()][uuid] = step
+
+    @allure_commons.hookimpl
+    def stop_step(self, uuid: str, exc_val: BaseException | None) -> None:
+        """Close a step with its status."""
+        if step := self._open_steps[threading.get_ident()].pop(uuid, None):
+            step.stop = now()
+            step.status = get_status(exc_val)
+            step.message = _text(exc_val or "")
+
+    @allure_commons.hookimpl
+    def attach_file(
+        self, source: str, name: str | None, attachment_type: Any, extension: str | None
+    ) -> None:
+        """Keep an attached file. A missing one is an error only with ``--alluredir``."""
+        with suppress(OSError), Path(source).open("rb") as file:
+            content = file.read(MAX_ATTACHMENT + 1)
+            self.attach_data(content, name or Path(source).name, attachment_type, extension)
+
+    @allure_commons.hookimpl
+    def attach_data(
+        self, body: object, name: str | None, attachment_type: Any, extension: str | None
+    ) -> None:
+        """Keep an attachment, within the size limits."""
+        if isinstance(attachment_type, AttachmentType):
+            extension = attachment_type.extension
+            attachment_type = attachment_type.mime_type
+        if not isinstance(body, bytes | bytearray | memoryview):
+            body = str(body).encode(errors="backslashreplace")
+        with self._lock:
+            if (parent := self._next_parent()) is None:
+                return
+            limit = min(MAX_ATTACHMENT, max(MAX_TOTAL - sum(map(len, self.files.values())), 0))
+            content = _masked_content(bytes(body), limit)
+            if content == TOO_LARGE.encode() or (_is_text(content) and not attachment_type):
+                attachment_type, extension = "text/plain", "txt"
+            suffix = re.sub(r"[^a-zA-Z0-9]", "", extension or "")[:16] or "bin"
+            file = f"attachment-{len(self.files) + 1}.{suffix}"
+            self.files[file] = content
+        parent.attachments.append(
+            StoredAttachment(
+                name=_text(name or file),
+                file=file,
+                media_type=attachment_type,
+                is_text=_is_text(content),
+            )
+        )
+
+    @allure_commons.hookimpl
+    def add_label(self, label_type: str, labels: Iterable[object]) -> None:
+        """Keep labels, such as a feature or a severity."""
+        if not _is_built_in.get():
+            self.annotations.labels += ((_text(label_type), _text(label)) for label in labels)
+
+    @allure_commons.hookimpl
+    def add_link(self, url: str, link_type: str, name: str | None) -> None:
+        """Keep a link, expanded with ``--allure-link-pattern``."""
+        self.keep_link(link_type, self._link_patterns.get(link_type, "{}").format(url), name)
+
+    def keep_link(self, link_type: str, url: str, name: str | None) -> None:
+        """Keep a link whose URL is complete."""
+        self.annotations.links.append((_text(link_type), _text(url), _text(name or url)))
+
+    @allure_commons.hookimpl
+    def add_title(self, test_title: str) -> None:
+        """Keep the test's title."""
+        if not _is_built_in.get():
+            self.annotations.name = _text(test_title)
+
+    @allure_commons.hookimpl
+    def add_parameter(self, name: str, value: object, mode: ParameterMode | None) -> None:
+        """Keep a parameter, unless it is masked or hidden."""
+        if not _is_built_in.get() and mode in (None, ParameterMode.DEFAULT):
+            self.annotations.parameters |= _parameters({name: represent(value)})
+
+    @allure_commons.hookimpl(trylast=True)
+    def report_attached_data(self, file_name: str) -> None:
+        """Mask an attached text that Allure has written."""
+        if self._results is None or _is_built_in.get():
+            return
+        path = self._results / file_name
+        with path.open("rb") as file:
+            content = file.read(MAX_ATTACHMENT + 1)
+        if _is_text(content):
+            path.unlink()  # a copy has the permissions of its source
+            path.write_bytes(_masked_content(content, MAX_ATTACHMENT))
+
+    report_attached_file = report_attached_data
+
+    @allure_commons.hookimpl(tryfirst=True)
+    def report_container(self, container: TestResultContainer) -> None:
+        """Mask the steps of a fixture before Allure writes them."""
+        for fixture in (*container.befores, *container.afters):
+            _mask_step(fixture)
+
+    @allure_commons.hookimpl(tryfirst=True)
+    def report_result(self, result: TestResult) -> None:
+        """Give a result the test's verdict, and mask it before Allure writes it."""
+        if self.outcome is not None and result.status != STATUS[self.outcome[0]]:
+            result.status = STATUS[self.outcome[0]]
+            result.statusDetails = StatusDetails(message=self.outcome[1])
+        _mask_step(result)
+        for label in result.labels:
+            label.value = without_secrets(label.value)
+        for link in result.links:
+            link.url, link.name = without_secrets((link.url, link.name))
+
+
+def _mask_step(step: ExecutableItem) -> None:
+    for named in (step, *step.attachments):
+        named.name = without_secrets(named.name)
+    for parameter in step.parameters:
+        parameter.value = without_secrets({parameter.name: parameter.value})[parameter.name]
+    if (details := step.statusDetails) is not None:
+        details.message, details.trace = without_secrets((details.message, details.trace))
+    for inner in step.steps:
+        _mask_step(inner)
+
+
+def _text(value: object) -> str:
+    text = mask(str(value.value if isinstance(value, Enum) else value))[:MAX_TEXT]
+    return text.encode(errors="backslashreplace").decode()
+
+
+def _parameters(values: Mapping[str, str]) -> dict[str, str]:
+    return {_text(name): _text(value) for name, value in without_secrets(values).items()}
+
+
+def _is_text(content: bytes) -> bool:
+    """Return whether content is text, by Git's rule: its beginning has no NUL."""
+    return b"\0" not in content[:8000]
+
+
+def _masked_content(content: bytes, limit: int) -> bytes:
+    """Mask a text and cut it to ``limit`` bytes; replace other content that is too long."""
+    if not _is_text(content):
+        return content if len(content) <= limit else TOO_LARGE.encode()
+    text = mask(content[:limit].decode(errors="surrogateescape"))
+    if len(content) > limit:  # a secret that the cut has split was not recognised
+        text = f"{text[:-_LONGEST_SECRET]}\n{TOO_LARGE}".lstrip("\n")
+    return text.encode(errors="surrogateescape")
