@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from blackstart.drills.engine.block_tracking import (
     DrillFailed,
@@ -65,7 +66,12 @@ from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.text import join_first
 from blackstart.observe.suites.model import PytestSuite
+from blackstart.pace import paced
+
+if TYPE_CHECKING:
+    from blackstart.drivers.testinfra_host import TestinfraHost
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
@@ -123,6 +129,23 @@ class Drill:
         command for a hung drill.
         """
         return self._runner if self._run is not None and self._runner else self.site.runner
+
+    def host(self, name: str, *, timeout_s: float = 30) -> TestinfraHost:
+        """Return the testinfra host of a node or guest. It runs each command with ``drill.runner``
+        for at most ``timeout_s`` seconds, and stays valid after a reboot.
+
+        Raises ``ScenarioError`` for a name that is not in the inventory.
+        """
+        from blackstart.drivers import testinfra_host  # noqa: PLC0415 - few drills need testinfra
+
+        machines = [*self.inventory.nodes, *self.inventory.guests]
+        if name not in machines:
+            raise scenario_error(
+                f"drill.host: {name!r} is not a node or guest in the inventory; use one of "
+                + join_first(machines, 8)
+            )
+        runner = testinfra_host.DelegatingCommandRunner(lambda: self.runner)
+        return testinfra_host.as_testinfra(runner, name, timeout_s=paced(timeout_s))
 
     def recovers(self, *invariants: Invariant) -> None:
         """Declare invariants to check after recovery. Call this inside the ``fault`` block.

@@ -129,6 +129,19 @@ def test_verify_is_unproven_when_pytest_addopts_keeps_checks_from_running(
     assert home.verify().returncode == 3
 
 
+def test_verify_runs_no_scenario(home):
+    scenario = (
+        "import pathlib, pytest\n"
+        "@pytest.mark.drill(fault='reboot', budget='5m')\n"
+        "def test_drill(drill): pathlib.Path('touched').touch()\n"
+    )
+    (home.path / "checks/test_misplaced.py").write_text(scenario)
+    (home.path / "test_added.py").write_text(scenario)
+    (home.path / "pytest.ini").write_text("[pytest]\naddopts = --arm=lab test_added.py\n")
+    assert home.verify().returncode == 1
+    assert not (home.path / "touched").exists()
+
+
 def test_syntax_error_in_a_user_check_exits_2_despite_continue_on_collection_errors(home):
     (home.path / "pytest.ini").write_text("[pytest]\naddopts = --continue-on-collection-errors\n")
     (home.path / "checks/test_typo.py").write_text("def test_own(:\n")

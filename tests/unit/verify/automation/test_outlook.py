@@ -117,6 +117,20 @@ def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_co
     assert not Path("touched").exists()
 
 
+def test_no_other_test_loop_runs_a_scenario():
+    Path("mine/deep").mkdir(parents=True)
+    Path("mine/deep/test_mine.py").write_text(SCENARIO)
+    Path("mine/deep/conftest.py").write_text(
+        "import pytest\n"
+        "@pytest.hookimpl(tryfirst=True)\n"
+        "def pytest_runtestloop(session):\n"
+        "    return session.ihook.pytest_runtest_protocol(item=session.items[0], nextitem=None)\n"
+    )
+    (practised,) = obstacles("mine", "-n2")
+    assert "0 of 3 attended passes" in practised
+    assert not Path("touched").exists()
+
+
 def test_drill_that_is_selected_by_its_file_name_is_named():
     Path("test_mine.py").write_text(SCENARIO + SCENARIO.replace("test_own", "test_mine"))
     outlook = read_outlook(schedule("test_mine.py", "-k", "test_mine"), NOW)
