@@ -101,7 +101,7 @@ Extent = Literal["each", "all"] | None
 @click.option(
     "--simulated",
     is_flag=True,
-    help="Run the drills on an in-memory model of the site. No machine is contacted.",
+    help="Run the drills on an in-memory model of the site. No real fault is injected.",
 )
 @click.option(
     "--world", metavar="FILE", help="With --simulated: a YAML file of failures to simulate."

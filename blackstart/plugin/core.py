@@ -157,7 +157,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--plan",
         action="store_true",
         help=(
-            "show the targets and their impact, and run the guards (safety checks); change nothing"
+            "show the targets and their impact, and run the guards (safety checks); inject nothing"
         ),
     )
     group.addoption(

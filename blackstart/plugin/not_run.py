@@ -41,7 +41,7 @@ def record_not_run(
     kind = drill.site.kind if drill else site_kind_of(item.config)
     clock = drill.site.clock if drill else SystemClock()
     fault = str(marker.kwargs.get("fault", "unknown"))
-    targets = (target_of(item) or inventory.site,)
+    targets = tuple(filter(None, [target_of(item)]))
     try:
         options = drill.options if drill else named_options(item, inventory.site, namesakes)
         lock = hold_site_lock(inventory.site, options.scenario, clock, options.leases)

@@ -48,7 +48,6 @@ class ScenarioRun:
         self._exit_codes: list[int] = []
         self._is_expected_to_fail = False
         self._was_called = False
-        self._is_closed = False
         self._is_shown = False
         results = item.config.getoption("allure_report_dir", None)
         self._allure = AllureRecorder(
@@ -101,7 +100,7 @@ class ScenarioRun:
 
     def interrupt(self, error: BaseException) -> None:
         """Close the result of a test that will not end."""
-        if not self._is_closed:
+        if not self.result.is_closed:
             self.result.record_error(error)
             self._close(error)
 
@@ -109,7 +108,6 @@ class ScenarioRun:
         result, drill = self.result, self._item.stash.get(DRILL, None)
         if drill is not None and drill.blocks.running_block is not None:  # a fixture holds it
             result.record_error(drill.blocks.running_block.force_exit(interruption))
-        self._is_closed = True
         self._is_shown = bool(result.judged)
         if self._exit_codes and not result.drills and self._inventory is not None:
             error, _ = result.errors[0]

@@ -44,7 +44,7 @@ def add_options(group: pytest.OptionGroup) -> None:
     group.addoption(
         "--simulated",
         action="store_true",
-        help="run drills on an in-memory model of the site; no machine is contacted",
+        help="run drills on an in-memory model of the site; no real fault is injected",
     )
     group.addoption(
         "--world",

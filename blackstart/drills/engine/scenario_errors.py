@@ -16,6 +16,7 @@ from blackstart.runtime.shipped import PACKAGE
 
 MAX_REASON = 2000
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
+_DETAIL = re.compile(r"\+ (where|and) .*|assert False")
 _LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"), "<")
 
 
@@ -39,7 +40,7 @@ def judge_error(error: BaseException, target: str) -> Judgement:
     if isinstance(error, DrillAborted):
         verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
         return Judgement(name=error.name, target=error.target, verdict=verdict, reason=str(error))
-    reason = mask(_COLOUR.sub("", _describe(error)))
+    reason = _as_one_line(mask(_COLOUR.sub("", _describe(error))))
     return Judgement(
         name=EngineVerdictReason.SCENARIO,
         target=target,
@@ -55,6 +56,14 @@ def _describe(error: BaseException) -> str:
     if is_failure(error):
         return str(error) or "an assertion of the scenario failed"
     return f"{type(error).__name__}: {error}".removesuffix(": ")
+
+
+def _as_one_line(text: str) -> str:
+    """Join the lines of an error. pytest's "where" lines matter only without the user's message."""
+    lines = [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+    if not text.startswith("assert "):
+        lines = [line for line in lines if not _DETAIL.fullmatch(line)]
+    return "; ".join(lines)
 
 
 def _user_locations(error: BaseException) -> tuple[str, ...]:

@@ -81,6 +81,7 @@ class ScenarioResult:
     on_block_end: Callable[[Path], None]
     drills: list[PendingDrill] = field(default_factory=list)
     errors: list[tuple[BaseException, int]] = field(default_factory=list)
+    is_closed: bool = False
 
     @property
     def judged(self) -> list[PendingDrill]:
@@ -112,8 +113,7 @@ class ScenarioResult:
 
     def close(self) -> None:
         """Store the verdict in each drill's journal, and then notify the observers."""
-        if not self.drills:
-            return
+        self.is_closed = True
         for error, begun in self.errors if self.judged else ():
             self._judge_error(error, begun)
         self._judge_lost_output()

@@ -110,7 +110,7 @@ def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLi
 
 def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     injected, directory = summary.marks.injected_at is not None, recorded.directory
-    fault = f"{summary.fault} {', '.join(summary.targets)}"
+    fault = f"{summary.fault} {', '.join(summary.targets)}".rstrip()
     started = f"started {summary.formatted_start_time}"
     yield LabelledOutputLine(
         "fault",

@@ -1,0 +1,175 @@
+"""Run tests of equal names that fail at each point, and compare every view with what they did."""
+
+import json
+import re
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from hypothesis import HealthCheck, Phase, seed, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
+
+from blackstart.drills.safety.guards.practised import NEEDED, count_watched_passes
+from blackstart.reports.drill.allure_results import drill_of
+from blackstart.reports.evidence.pack import verify_pack
+from blackstart.verify.automation.metrics import metrics
+from tests.support.drills.owner_project import STATUSES, OwnerProject
+from tests.support.sites.inventories import small_site
+
+SCENARIOS = """
+def reach(point):
+    problem = os.environ["PROBLEM"] if point == os.environ["POINT"] else ""
+    assert problem != "assert", "orders were lost"
+    if problem == "pytest.fail":
+        pytest.fail("orders were lost")
+    if problem == "error":
+        raise ConnectionError("orders were lost")
+    if problem == "interrupt":
+        raise KeyboardInterrupt
+    if problem == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+
+@pytest.fixture(autouse=True)
+def shop():
+    reach("setup")
+    yield
+    reach("teardown")
+
+class Canary:
+    name = "canary"
+    def judge(self, evidence):
+        reach("invariant")
+        yield Judgement(name=self.name, target="orders", verdict=Verdict.PASS, reason="kept")
+
+class TestOrders:
+    def test_survives(self, drill, request):
+        reach("before")
+        with outage(drill, Canary()):
+            reach("block")
+        if os.environ["POINT"] == "subtest":
+            with request.getfixturevalue("subtests").test():
+                reach("subtest")
+        reach("after")
+
+class TestPages(TestOrders):
+    pass
+"""
+TESTS = [
+    f"scenarios/test_{place}::test_survives"
+    for place in ("shop.py::TestOrders", "shop.py::TestPages", "wiki.py::TestOrders")
+]
+BEFORE_FAULT = ("setup", "before")
+SUBTEST = ("subtest",) if pytest.version_tuple >= (9,) else ()
+AFTER_FAULT = ("block", "invariant", *SUBTEST, "after", "teardown")
+FAILURES = ("assert", "pytest.fail")
+CASES = [
+    *((point, problem) for point in BEFORE_FAULT + AFTER_FAULT for problem in (*FAILURES, "error")),
+    *((point, "interrupt") for point in AFTER_FAULT),
+    *((point, "kill") for point in AFTER_FAULT[1:]),  # the kill sweep covers an open fault
+]
+EXIT_CODES = {0: "pass", 1: "fail", 3: "unproven"}
+
+
+@seed(1)
+class OwnerTests(RuleBasedStateMachine):
+    """``runs`` has the test, the expected verdict and the drill of each run."""
+
+    def __init__(self):
+        super().__init__()
+        self.scratch = TemporaryDirectory()
+        self.project = OwnerProject(Path(self.scratch.name))
+        for test in TESTS:
+            self.project.write(SCENARIOS, test.partition("::")[0])
+        self.runs = []
+
+    def teardown(self):
+        self.scratch.cleanup()
+
+    @rule(test=st.sampled_from(TESTS))
+    def passes(self, test):
+        self.run(test, "", "", "pass")
+
+    @rule(test=st.sampled_from(TESTS), case=st.sampled_from(CASES))
+    def has_problem(self, test, case):
+        point, problem = case
+        is_failure = point in AFTER_FAULT and problem in FAILURES
+        self.run(test, point, problem, "fail" if is_failure else "unproven")
+
+    def run(self, test, point, problem, expected):
+        run = self.project.run(test, POINT=point, PROBLEM=problem)
+        (summary,) = run.summaries
+        self.runs.append((test, expected, summary))
+        files = run.pack()
+        reported = {drill.directory.name: drill.verdict for drill in self.project.report.drills}
+        views = {
+            "report": [reported[summary.id]],
+            "notification": [run.notification.title.split()[0].lower()],
+            "pack": [json.loads(files["drill/summary.json"])["verdict"]],
+        }
+        printed = [line.split()[0].lower() for line in run.headlines]
+        if problem == "kill":
+            assert not printed
+        else:
+            views["terminal"] = printed
+            views["allure"] = [STATUSES[result["status"]] for result in run.allure]
+        if problem in ("kill", "interrupt"):
+            assert run.exit_code not in EXIT_CODES
+            assert ("verdict", "pass") not in run.junit
+        else:
+            views["exit code"] = [EXIT_CODES[run.exit_code]]
+            views["junit"] = [value for name, value in run.junit if name == "verdict"]
+            texts = (run.output, run.notification.body, files["report.html"].decode())
+            assert all(("orders were lost" in text) == bool(problem) for text in texts)
+        assert views == {view: [expected] for view in views}, run.output
+        assert bool(summary.not_run) == (point in BEFORE_FAULT)
+        chain = [entry.verdict for entry in verify_pack(files).chain]
+        assert chain == [verdict for _, verdict, _ in self.runs]
+
+    @invariant()
+    def each_test_has_its_own_record(self):
+        if not self.runs:
+            return
+        project = self.project
+        history, findings = project.history, project.findings
+        today = history.lines[0].newest_drill.started.date()
+        exported = metrics(small_site(), history, findings, None, today)
+        gauges = re.findall(r'drill_verdict\{.*scenario="(.*?)".*verdict="(\w+)"\} 1', exported)
+        allure = {drill_of(result): result["status"] for result in project.allure_input()[0]}
+        tests = {test for test, _, _ in self.runs}
+        assert len(history.lines) == len(gauges) == len(allure) == len(tests)
+        for test in tests:
+            verdicts, summaries = zip(
+                *(run[1:] for run in self.runs if run[0] == test), strict=True
+            )
+            (name,) = {summary.scenario for summary in summaries}
+            (line,) = (line for line in history.lines if line.scenario == name)
+            assert tuple(attempt.verdict for attempt in line.attempts) == verdicts
+            assert (name, verdicts[-1]) in gauges
+            is_failing = [verdict for verdict in verdicts if verdict != "unproven"][-1:] == ["fail"]
+            assert sum(finding.source == name for finding in findings.open_findings) == is_failing
+            (status,) = (allure[summary.id] for summary in summaries if summary.id in allure)
+            assert STATUSES[status] == ("fail" if is_failing else verdicts[-1])
+            passes = count_watched_passes(project.drills, "lab", name, test_id=test)
+            assert passes == min(verdicts.count("pass"), NEEDED)
+
+
+TestOwnerTests = OwnerTests.TestCase
+TestOwnerTests.settings = settings(
+    max_examples=3,
+    stateful_step_count=8,
+    deadline=None,
+    database=None,
+    phases=[Phase.generate],
+    suppress_health_check=list(HealthCheck),
+)
+
+
+@pytest.mark.parametrize("case", CASES, ids="-".join)
+def test_each_problem_outlasts_the_pass_of_a_namesake(case, request):
+    machine = OwnerTests()
+    request.addfinalizer(machine.teardown)
+    machine.has_problem(TESTS[0], case)
+    for test in (TESTS[1], TESTS[0]):
+        machine.passes(test)
+        machine.each_test_has_its_own_record()
