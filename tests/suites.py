@@ -18,6 +18,7 @@ INTEGRATION = (
     # Whole runs of drills or checks, each in a process of its own
     "tests/simulation/test_example_inventories.py",
     "tests/simulation/test_ten_drills.py",
+    "tests/unit/plugin/test_record_state_machine.py::test_each_problem_outlasts_the_pass_of_a_namesake",
     "tests/unit/plugin/test_xdist.py",
     "tests/unit/project/test_stored.py::test_released_checks_and_scenarios_are_collected",
     "tests/unit/project/test_stored.py::test_released_checks_judge_a_site",

@@ -75,6 +75,10 @@ if TYPE_CHECKING:
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
+STALE = (
+    "this `drill` belongs to a test that has ended; do not keep it, and fix any teardown that "
+    "failed above"
+)
 NOT_ASSERTED = (
     "the scenario's block ended at a failed assertion; a plan injects no fault, so only a real "
     "run can judge it"
@@ -252,6 +256,8 @@ class Drill:
     ) -> Iterator[FaultPlan]:
         """Lint and run one drill, and record in ``block`` how it ended."""
         try:
+            if self._result is not None and self._result.is_closed:
+                raise scenario_error(STALE, at=block.at)
             holds = self._lint_block(block, place, faults)
             block.state = "open"
             with self._run_phases(block, faults, holds) as plan:

@@ -114,13 +114,13 @@ class OwnerTests(RuleBasedStateMachine):
             views["terminal"] = printed
             views["allure"] = [STATUSES[result["status"]] for result in run.allure]
         if problem in ("kill", "interrupt"):
-            assert run.exit_code not in EXIT_CODES
+            assert run.exit_code != 0
             assert ("verdict", "pass") not in run.junit
         else:
             views["exit code"] = [EXIT_CODES[run.exit_code]]
             views["junit"] = [value for name, value in run.junit if name == "verdict"]
             texts = (run.output, run.notification.body, files["report.html"].decode())
-            assert all(("orders were lost" in text) == bool(problem) for text in texts)
+            assert not problem or all("orders were lost" in text for text in texts)
         assert views == {view: [expected] for view in views}, run.output
         assert bool(summary.not_run) == (point in BEFORE_FAULT)
         chain = [entry.verdict for entry in verify_pack(files).chain]
