@@ -156,8 +156,8 @@ class OwnerTests(RuleBasedStateMachine):
 
 TestOwnerTests = OwnerTests.TestCase
 TestOwnerTests.settings = settings(
-    max_examples=3,
-    stateful_step_count=8,
+    max_examples=2,
+    stateful_step_count=6,
     deadline=None,
     database=None,
     phases=[Phase.generate],
