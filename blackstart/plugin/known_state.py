@@ -21,7 +21,7 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.questions import repeats_comparison
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import OF_TEST
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
@@ -162,11 +162,7 @@ def remaining_damage(summary: DrillSummary) -> list[str]:
         return []
     failed = [*filterfalse(repeats_comparison, summary.judgements_with(Verdict.FAIL))]
     # A failure of the test's own code does not say that anything is still down.
-    of_test = (
-        EngineVerdictReason.SCENARIO,
-        EngineVerdictReason.SAME_TEST,
-        *summary.custom_invariants,
-    )
+    of_test = (*OF_TEST, *summary.custom_invariants)
     failed = [failure for failure in failed if failure.name not in of_test]
     if summary.marks.recovered_at is not None:
         failed = [failure for failure in failed if failure.name in _OF_FINAL_STATE]

@@ -96,3 +96,7 @@ class EngineVerdictReason(StrEnum):
         "fail",
         "The undo could not be confirmed, so the fault stays open until `recover` closes it.",
     )
+
+
+OF_TEST = (EngineVerdictReason.SCENARIO, EngineVerdictReason.SAME_TEST)
+"""The judgements that come from a test's own code, or from its other drills."""

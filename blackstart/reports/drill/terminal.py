@@ -26,7 +26,7 @@ from blackstart.model.results.fixes import (
     labelled,
 )
 from blackstart.model.results.host_comparison import COPY_OF
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
@@ -352,7 +352,10 @@ def _describe_changes(summary: DrillSummary) -> str:
 def _next_step(summary: DrillSummary) -> str:
     if summary.kind is not SiteKind.REAL:
         return _next_step_after_copy(summary)
-    if summary.rescue and (summary.open_faults or summary.verdict is Verdict.FAIL):
+    has_site_failed = any(
+        item.name not in OF_TEST for item in summary.judgements_with(Verdict.FAIL)
+    )
+    if summary.rescue and (summary.open_faults or has_site_failed):
         return summary.rescue[0]
     # Only the rack records more about its environment than the kernels of the hosts.
     on_rack = any(not key.startswith("kernel of ") for key in summary.environment)

@@ -23,7 +23,7 @@ from blackstart.model.results.fixes import (
 )
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
@@ -153,8 +153,7 @@ def _counts_passes(summary: DrillSummary) -> bool:
 
     Otherwise the fault may have been cut short, or another drill of the test may have failed.
     """
-    of_test = (EngineVerdictReason.SCENARIO, EngineVerdictReason.SAME_TEST)
-    has_test_problem = any(judgement.name in of_test for judgement in summary.invariants)
+    has_test_problem = any(judgement.name in OF_TEST for judgement in summary.invariants)
     return fault_took_effect(summary) and summary.complete and not has_test_problem
 
 
