@@ -13,14 +13,14 @@ import pytest
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.printable import printable
-from blackstart.runtime.redaction import redact
+from blackstart.runtime.redaction import mask, redact
 
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own
 result has not shown, and whether the drill was refused."""
 RESULT_CODE, SHOWN = "blackstart_result_code", "blackstart_shown"
-"""Attributes of the teardown's report of a scenario that did not pass: the exit code of the whole
-test, and whether its printed result has all reasons."""
+"""Attributes of the teardown's report of a scenario: the exit code of the whole test, and
+whether its printed result has all reasons."""
 HAS_RESULT = pytest.StashKey[bool]()
 """Marks a scenario, whose exit code and JUnit properties come from its result after teardown."""
 _WORKER_COUNTS = "blackstart_counts"
@@ -62,7 +62,8 @@ class ExitCodePlugin:
         if on_site and isinstance(report.longrepr, tuple):
             report.longrepr = (*report.longrepr[:2], printable(report.longrepr[2]))
         if report.failed:
-            shown = redact(str(error) if ours else report.longreprtext)
+            without_secrets = mask if HAS_RESULT in item.stash and not ours else redact
+            shown = without_secrets(str(error) if ours else report.longreprtext)
             if on_site and printable(message := f"{error}") != message:
                 shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
             if shown != report.longreprtext:  # show the reason, not the traceback

@@ -86,17 +86,16 @@ class ScenarioRun:
             report.outcome = "failed"
             report.longrepr = self.result.reason
             self._exit_codes.append(verdict.exit_code)
-        if self._exit_codes or self.result.judged:
-            properties = [*self._junit_properties()]
-            self._item.user_properties += properties
-            report.user_properties += properties
-        if not self._exit_codes:
+        if not (self._exit_codes or self.result.judged):  # it was skipped
             return 0
+        properties = [*self._junit_properties()]
+        self._item.user_properties += properties
+        report.user_properties += properties
         is_misused = UsageError.exit_code in self._exit_codes and verdict is not Verdict.FAIL
         exit_code = UsageError.exit_code if is_misused else verdict.exit_code
         setattr(report, RESULT_CODE, exit_code)
         setattr(report, SHOWN, self._is_shown and not is_misused)
-        return exit_code
+        return exit_code if self._exit_codes else 0  # an expected failure fails no run
 
     def interrupt(self, error: BaseException) -> None:
         """Close the result of a test that will not end."""

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 RESULTS = ("passed", "ready", "skipped", "refused", "unproven", "error", "failed")
 """The possible results of a test, from best to worst. ``ready`` is a plan without objections."""
 _BY_EXIT_CODE = {
+    0: "passed",
     BlackstartError.exit_code: "failed",
     UsageError.exit_code: "error",
     Unproven.exit_code: "unproven",
@@ -63,6 +64,7 @@ class DrillSummaryPlugin:
         self._offline = offline
         self._tests: dict[str, _TestResult] = {}
 
+    @pytest.hookimpl(tryfirst=True)
     def pytest_report_teststatus(self, report: pytest.TestReport) -> tuple[str, str, str] | None:
         """Suppress pytest's progress letters and failure lines, which the summary replaces."""
         if not is_quiet(self._config) or (report.passed and report.when != "call"):
@@ -81,7 +83,9 @@ class DrillSummaryPlugin:
         if report.skipped and isinstance(report.longrepr, tuple):
             test.reasons.append(report.longrepr[2].removeprefix("Skipped: "))
         test.reasons += getattr(report, REASONS, ())
-        result = _BY_EXIT_CODE.get(getattr(report, RESULT_CODE, 0), test.result)
+        if not hasattr(report, RESULT_CODE):
+            return
+        result = _BY_EXIT_CODE[getattr(report, RESULT_CODE)]
         if (test.result, result) != ("refused", "unproven"):
             test.result = result
         if getattr(report, SHOWN, False):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
@@ -32,6 +34,10 @@ class MultiDrillResult(Record):
     verdict: Verdict
     decided_in: str
     drills: tuple[DrillOfTest, ...]
+
+    def number_of(self, name: str) -> int:
+        """Return a drill's position in the test, from 1."""
+        return 1 + len([*takewhile(lambda drill: drill.drill != name, self.drills)])
 
     def __str__(self) -> str:
         return f"{len(self.drills)} drills: {', '.join(map(str, self.drills))}"

@@ -101,7 +101,7 @@ def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLi
     if (several := summary.several) is None:
         yield LabelledOutputLine(summary.verdict.upper(), f"{name}: {outcome}", brief=True)
         return
-    number = [drill.drill for drill in several.drills].index(summary.id) + 1
+    number = several.number_of(summary.id)
     if number == 1:
         yield LabelledOutputLine(several.verdict.upper(), f"{name}: {several}", brief=True)
     fault = f"{summary.fault} {', '.join(summary.targets)}"
@@ -181,8 +181,8 @@ def _describe_outcome(summary: DrillSummary) -> str:
         return f"{total} passed"
     if summary.refused:
         return f"the drill was refused, and {describe_no_change(has_user_code=summary.user_code)}"
-    if summary.has_inherited_verdict:
-        return "the cause is in another drill of this test"
+    if summary.several is not None and summary.has_inherited_verdict:
+        return f"the cause is listed with drill {summary.several.number_of(summary.decided_in)}"
     if not summary.complete or not summary.invariants:
         return summary.reason
     causes = {item.name for item in summary.judgements_with(summary.verdict)}

@@ -192,6 +192,12 @@ def _cause(
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
     if failures[0].name in summary.custom_invariants:  # its name may mean anything in another test
         update["plan"] = ""
+    if failures[0].name == EngineVerdictReason.SCENARIO and (several := summary.several):
+        # An assertion may notice what an earlier drill of its test has lost.
+        suspects = reversed(several.drills[: several.number_of(summary.id)])
+        update["targets"] = tuple(
+            dict.fromkeys(name for drill in suspects for name in drill.targets)
+        )
     details = details.model_copy(update=update)
     return CheckResultInRun(Verdict.FAIL, problem, details=details, fix=fix)
 

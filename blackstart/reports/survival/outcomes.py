@@ -10,7 +10,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants import came_back
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
@@ -26,7 +26,7 @@ _CUT_SHORT = frozenset(
         EngineVerdictReason.DEAD_MAN,
         EngineVerdictReason.HALTED,
         EngineVerdictReason.LEASE_LOST,
-        EngineVerdictReason.SCENARIO,
+        *OF_TEST,
     }
     | {EngineVerdictReason.STOP_CONDITION}
 )

@@ -56,6 +56,7 @@ def test_annotations_outlive_the_next_run_without_their_secrets(tmp_path, with_a
     project.write(SCENARIOS)
     run = project.run("-k", "test_orders", with_allure=with_allure, SECRET="hunter22")
     stored = [file for file in (tmp_path / "reports").rglob("*") if file.is_file()]
+    stored.append(tmp_path / "junit-1.xml")
     assert not [file for file in stored if b"hunter22" in file.read_bytes()]
     assert not (project.run("-k", "test_other").drills[0] / "test").exists()
     files = run.pack()

@@ -182,6 +182,13 @@ def test_failure_of_a_later_drill_fails_the_earlier_without_blaming_its_host(pro
     assert [line.newest_drill.hosts for line in project.history.lines] == [(), ("a2",)]
 
 
+def test_assertion_after_several_drills_concerns_all_of_their_targets(project):
+    project.write(ROLLING + "    assert False")
+    project.run()
+    (finding,) = project.findings.open_findings
+    assert sorted(finding.results[0].touches) == ["a1", "a2"]
+
+
 def test_result_says_when_custom_code_ran_after_the_boot(project):
     project.write("""
         def test_declares(drill):
