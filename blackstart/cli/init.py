@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
-import shutil
 from pathlib import Path
 
 import click
@@ -14,7 +14,8 @@ from blackstart.loader.schema import json_schema
 from blackstart.runtime.directories import SITE_SETTING, save_default_site
 from blackstart.runtime.installation import portable_requirement
 from blackstart.runtime.invocation import blackstart_command, program_command
-from blackstart.runtime.shipped import PACKAGE, resolve_shipped
+from blackstart.runtime.permissions import DIRECTORY
+from blackstart.runtime.shipped import PACKAGE
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import print_lines
 
@@ -24,14 +25,12 @@ SCHEMA = SITE.with_name("schema.json")
 NIGHTLY = Path(".github/workflows/checks.yaml")
 SOURCE = 'BLACKSTART: ""'
 """The line of the nightly workflow that names the package to install."""
-OWN_TARGET = "  app1:\n"
-OWN_CONSENT = """\
-    may_break:
-      # Your own fault, from faults/hidden_page.py.
-      hidden-page:
-        until: 2099-12-31
-        reason: the rack exists to be broken
-"""
+TOX = Path("tox.ini")
+TOX_SOURCE = "./set-BLACKSTART-to-a-URL-or-a-wheel"
+"""The placeholder in tox.ini for the package to install. pip rejects it."""
+OPTIONAL = (TOX, Path(".gitignore"))
+"""The files that a repository often has already, and that the examples do not need."""
+REPORTS = Path("reports")
 
 
 @click.command()
@@ -39,36 +38,33 @@ OWN_CONSENT = """\
 def init(folder: Path) -> None:
     """Create a starter project with an example of each extension.
 
-    Writes an inventory, a scenario, a check and a custom fault into FOLDER. The inventory describes
-    the rack, the built-in practice cluster, so you can try everything without real machines. It
-    becomes the default site of FOLDER, unless FOLDER has one. No existing file is changed.
+    Writes an inventory, a scenario, a check and a custom fault into FOLDER, with the configuration
+    for pytest, tox and git (docs/how-to/ci.md). The inventory describes the rack, the built-in
+    practice cluster, so you can try the examples without real machines. It becomes the default site
+    of FOLDER, unless FOLDER has one. No existing file is changed.
     """
-    files = {path.relative_to(STARTER): path for path in _starter_files()}
-    taken = [str(path) for path in (*files, SITE, SCHEMA) if (folder / path).exists()]
-    if taken:
+    files = _starter_files()
+    existing = [path for path in files if os.path.lexists(folder / path)]
+    if taken := [str(path) for path in existing if path not in OPTIONAL]:
         raise UsageError(f"{folder} already has {', '.join(taken)}; choose another folder")
-    for path, source in files.items():
+    files = {path: text for path, text in files.items() if path not in existing}
+    if not os.path.lexists(folder / REPORTS):
+        (folder / REPORTS).mkdir(DIRECTORY, parents=True)
+        files[REPORTS / ".gitignore"] = "*\n"  # in case FOLDER keeps its own .gitignore
+    for path, text in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(source, folder / path)
-    origin = portable_requirement("report")
-    if origin is not None:
-        job = (folder / NIGHTLY).read_text("utf-8")
-        (folder / NIGHTLY).write_text(
-            job.replace(SOURCE, f"BLACKSTART: {json.dumps(origin)}"), "utf-8"
-        )
-    (folder / SITE).parent.mkdir(parents=True, exist_ok=True)
-    (folder / SCHEMA).write_text(json.dumps(json_schema(), indent=1) + "\n", "utf-8")
-    editor = f"# yaml-language-server: $schema={SCHEMA.name}\n"
-    (folder / SITE).write_text(editor + _starter_inventory(), "utf-8")
-    is_default = not (folder / SITE_SETTING).exists()
+        (folder / path).write_text(text, "utf-8")
+    is_default = not os.path.lexists(folder / SITE_SETTING)
     if is_default:
         save_default_site(SITE, folder)
     there = "" if folder == Path() else f"cd {shlex.quote(str(folder))} && "
     pytest = program_command("pytest")
-    lines = [("written", ", ".join(sorted(map(str, (*files, SITE, SCHEMA)))))]
+    lines = [("written", ", ".join(sorted(map(str, files))))]
+    if existing:
+        lines.append(("kept", ", ".join(map(str, existing))))
     if is_default:
         lines.append(("site", f"{SITE} is the folder's default site (saved in {SITE_SETTING})"))
-    if origin is None:
+    if SOURCE in files[NIGHTLY]:
         lines.append(
             (
                 "nightly",
@@ -89,14 +85,16 @@ def init(folder: Path) -> None:
     print_lines(EscapingConsole(highlight=False), ((label, text, "bold") for label, text in lines))
 
 
-def _starter_files() -> list[Path]:
-    found = (path for path in STARTER.rglob("*") if path.is_file())
-    return sorted(path for path in found if "__pycache__" not in path.parts)
-
-
-def _starter_inventory() -> str:
-    """Return the rack's inventory, with the example fault added to one guest's ``may_break:``."""
-    before, target, after = (
-        resolve_shipped("inventory/rack.yaml", STARTER).read_text("utf-8").partition(OWN_TARGET)
-    )
-    return before + target + after.replace("    may_break:\n", OWN_CONSENT, 1)
+def _starter_files() -> dict[Path, str]:
+    """Return the text of each file of a new project, by its relative path."""
+    files = {
+        path.relative_to(STARTER): path.read_text("utf-8")
+        for path in sorted(STARTER.rglob("*"))
+        if path.is_file() and "__pycache__" not in path.parts
+    }
+    files[SCHEMA] = json.dumps(json_schema(), indent=1) + "\n"
+    if requirement := portable_requirement("report"):
+        files[NIGHTLY] = files[NIGHTLY].replace(SOURCE, f"BLACKSTART: {json.dumps(requirement)}")
+    if requirement := portable_requirement("report", "notify", allow_local=True):
+        files[TOX] = files[TOX].replace(TOX_SOURCE, requirement.replace("#", r"\#"))
+    return files

@@ -62,17 +62,17 @@ def _system_pip_options() -> list[str]:
     return ["--user"] * in_user_site + ["--break-system-packages"] * managed
 
 
-def portable_requirement(*extras: str) -> str | None:
+def portable_requirement(*extras: str, allow_local: bool = False) -> str | None:
     """Return an unquoted pip requirement that installs this exact version on another computer.
 
     For example: ``blackstart[report] @ git+https://git.example.org/blackstart@3f2a...``.
-    Credentials in the URL are omitted. Returns ``None`` if blackstart was installed from a local
-    path or by name.
+    Credentials in the URL are omitted. Returns ``None`` if blackstart was installed by name or,
+    without ``allow_local``, from a local path.
     """
     found = _find_distribution()
     origin: dict[str, Any] = json.loads((found and found.read_text("direct_url.json")) or "{}")
     url = urlsplit(origin.get("url", ""))
-    if url.scheme in {"", "file"}:
+    if not url.scheme or (url.scheme == "file" and not allow_local):
         return None
     login, _, host = url.netloc.rpartition("@")
     if url.scheme == "ssh" and login:  # The user name is part of an ssh address, as in git@.

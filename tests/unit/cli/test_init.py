@@ -42,7 +42,7 @@ def test_folder_created_by_init_prints_its_drill_plan_without_a_running_test_lab
     assert done.returncode == 3, done.stdout + done.stderr  # no guard was asked
     assert "blackstart rack up" in done.stdout
     assert "test_hidden_page[app1]: hidden-page on app1 (consent until 2099-12-31)" in done.stdout
-    assert not (tmp_path / "reports").exists()
+    assert not (tmp_path / "reports/drills").exists()
 
 
 def test_init_prints_the_command_that_starts_the_test_lab_as_the_next_step(tmp_path: Path) -> None:
@@ -55,6 +55,38 @@ def test_init_never_overwrites_existing_files(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text("# mine\n")
     assert write(tmp_path) != 0
     assert [path.name for path in tmp_path.iterdir()] == ["conftest.py"]
+
+
+def test_init_keeps_the_files_of_an_existing_repository(tmp_path):
+    (tmp_path / "reports").mkdir()
+    files = [tmp_path / name for name in ("tox.ini", ".gitignore", "reports/.gitignore")]
+    for file in files:
+        file.write_text("# mine\n")
+    assert write(tmp_path) == 0
+    assert {file.read_text() for file in files} == {"# mine\n"}
+
+
+@pytest.mark.parametrize("has_gitignore", [False, True])
+def test_git_tracks_the_project_but_not_its_record(tmp_path, has_gitignore):
+    if has_gitignore:
+        (tmp_path / ".gitignore").touch()
+    assert write(tmp_path) == 0
+    (tmp_path / "reports/drill.log").touch()
+    script = "git init -q && git add . && git ls-files"
+    tracked = subprocess.check_output(["sh", "-c", script], cwd=tmp_path, text=True).split()
+    assert {".blackstart-inventory", ".gitignore", "tox.ini", "inventory/site.yaml"} <= {*tracked}
+    assert not [path for path in tracked if path.startswith("reports")]
+
+
+def test_example_inventory_agrees_with_that_of_the_rack():
+    example, rack = (
+        YAML(typ="safe", pure=True).load(file)
+        for file in (cli_init.STARTER / cli_init.SITE, ROOT / "inventory/rack.yaml")
+    )
+    for section in ("nodes", "guests", "services", "backups"):
+        for name, entry in example[section].items():
+            entry.pop("may_break", None)
+            assert entry.items() <= rack[section][name].items()
 
 
 def test_example_check_written_by_init_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:
@@ -78,16 +110,17 @@ def test_ci_workflow_written_by_init_installs_the_same_blackstart_revision_as_is
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     known = "blackstart[report] @ git+https://git.example.org/ops/blackstart@3f2a0c8d"
-    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: known)
+    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_, **__: known)
     done = CliRunner().invoke(init, [str(tmp_path)])
     assert job(tmp_path)["env"] == {"BLACKSTART": known}
-    assert "nightly:" not in done.output
+    assert "nightly" not in done.output
+    assert f"deps = {{env:BLACKSTART:{known}}}" in (tmp_path / "tox.ini").read_text()
 
 
 def test_ci_workflow_written_by_init_fails_with_a_hint_when_the_install_source_is_unknown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_: None)
+    monkeypatch.setattr(cli_init, "portable_requirement", lambda *_, **__: None)
     done = CliRunner().invoke(init, [str(tmp_path)])
     assert "set BLACKSTART in .github/workflows/checks.yaml" in done.output
     whole = job(tmp_path)

@@ -139,6 +139,12 @@ def test_another_computer_installs_what_this_one_has(
     assert portable_requirement("report") == found
 
 
+def test_local_source_is_used_only_if_allowed(recorded: Any) -> None:
+    recorded({"url": "file:///srv/blackstart", "dir_info": {}})
+    assert portable_requirement(allow_local=True) == "blackstart @ file:///srv/blackstart"
+    assert portable_requirement() is None
+
+
 OTHERS = {"CHANGELOG.md"}
 BY_NAME = re.compile(
     r"""install(?: [^\s`#]+)*? ['"]?blackstart(?:\[[\w,]+\])?['"]?(?! @)(?![\w./\[-])"""
