@@ -82,8 +82,9 @@ def _is_inventory(file: Path) -> bool:
         data = read_yaml(text).data
     except UnreadableYamlError:
         return False
-    is_complete = isinstance(data, dict) and data.keys() >= set(_REQUIRED_KEYS)
-    return is_complete and not isinstance(data["site"], dict)  # that is an Ansible group
+    if not isinstance(data, dict) or not data.keys() >= set(_REQUIRED_KEYS):
+        return False
+    return not isinstance(data["site"], dict)  # that is an Ansible group
 
 
 def _read(file: Path) -> bytes:

@@ -28,6 +28,7 @@ class ScenarioRecordPlugin:
         self._inventory = inventory
         self._exit_codes = exit_codes
         self._run: ScenarioRun | None = None
+        self._unfinished: pytest.Item | None = None
         self.namesakes: dict[str, list[pytest.Item]] = defaultdict(list)
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
@@ -47,6 +48,9 @@ class ScenarioRecordPlugin:
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None]:
         """Start recording before the scenario's first fixture."""
+        if item is self._unfinished:  # pytest-retry repeats the setup before it reports a teardown
+            return (yield)
+        self._unfinished = item
         self._release_run()
         is_scenario = self._inventory is not None and item.get_closest_marker("drill") is not None
         if is_scenario and FIRST_ERROR not in item.stash:  # a refused rerun has no result
@@ -59,6 +63,8 @@ class ScenarioRecordPlugin:
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
         """Add a phase or a subtest to the result, as all other plugins have left its report."""
         report = yield
+        if report.when == "teardown":
+            self._unfinished = None
         if self._run is not None:
             self._run.add_report(report, call.excinfo.value if call.excinfo else None)
             if report.when == "teardown" and (exit_code := self._run.finish(report)):

@@ -110,6 +110,10 @@ class Drill:
     _foreseen: tuple[Invariant, ...] = ()
     """All invariants of the running block, if they are known before its fault."""
 
+    def __repr__(self) -> str:
+        """Omit the fields, because pytest puts this text into a failed assertion's message."""
+        return f"<Drill on {self.inventory.site}>"
+
     @property
     def begun(self) -> bool:
         """Whether the scenario has started a drill; a loop over zero targets starts none."""

@@ -38,6 +38,7 @@ import pytest
 def pytest_runtest_makereport(item):
     report = yield
     if report.failed:
+        pytest.CallInfo.from_call(lambda: item.ihook.pytest_runtest_setup(item=item), "setup")
         pytest.CallInfo.from_call(lambda: item.ihook.pytest_runtest_call(item=item), "call")
     return report
 """,
@@ -59,6 +60,7 @@ def test_first_failure_is_final(pytester, plugin, phase):
     pytester.syspathinsert()
     result = run(pytester, "test_own.py", "--arm=lab", "-s", "-p", plugin)
     assert result.ret == 1
+    result.stdout.fnmatch_lines(["FAIL *test_own*"])
     result.stdout.no_fnmatch_line("*attempt 2*")
     assert len(list(pytester.path.glob("reports/drills/*/summary.json"))) == 1
     assert ("rerunning" in result.stdout.str()) is (plugin == "unknown")
