@@ -49,6 +49,7 @@ class Controller:
         self.stack = stack
         (directory / "scenarios").mkdir(parents=True)
         (directory / "scenarios/test_website.py").write_text(SCENARIO)
+        shutil.copy(directory.parent / "site.yaml", directory)
 
     def start(self, *arguments):
         environment = {
@@ -59,7 +60,7 @@ class Controller:
         environment |= {"HOME": str(self.directory), "BLACKSTART_STATE": f"{self.directory}/state"}
         command = ["nsenter", f"--net={self.network}", sys.executable, "-m", "blackstart"]
         self.process = subprocess.Popen(
-            [*command, *arguments, "--inventory", "../site.yaml"],
+            [*command, *arguments, "--inventory", "site.yaml"],
             cwd=self.directory,
             env=environment,
             stdout=subprocess.PIPE,

@@ -139,6 +139,7 @@ def describe_holder(statuses: Mapping[str, HostLeaseStatus]) -> str:
 
 def running_drill_notice(runner: CommandRunner, inventory: Inventory, now: float) -> str:
     """Return a warning for ``verify`` if any controller's drill has the lease. Only reads."""
-    hosts = consenting_hosts(inventory, now)
+    readable = hosts_to_read(inventory)
+    hosts = [host for host in consenting_hosts(inventory, now) if host in readable]
     holder = describe_holder(HostLeaseClient(runner, "", SHORT_TIMEOUT_S).run_all(hosts))
     return f"{holder}; the results may show that drill's fault" if holder else ""

@@ -26,7 +26,12 @@ is_held_by_other() {
 
 #: acquire
 if ! is_held_by_other; then
-    printf '%s\n' "$this_boot $now @TTL@ $me @TOKEN@" @HOLDER@ >"$lease" && echo acquired
+    if printf '%s\n' "$this_boot $now @TTL@ $me @TOKEN@" @HOLDER@ >"$lease"; then
+        echo acquired
+    else
+        # A full /run leaves an empty file.
+        rm -f "$lease" 2>/dev/null
+    fi
 fi
 
 #: release

@@ -235,9 +235,10 @@ def test_recover_removes_only_the_lease_of_its_own_controller(lab):
 
 def test_unreachable_and_unwritable_machines_are_gaps(lab):
     lab.before_command["db"] = Mock(side_effect=Unreachable("db: no route"))
-    (lab.root / "app" / LEASE).mkdir()
+    (lab.root / "app" / LEASE).symlink_to("/dev/full")
     lab.acquire("server").confirm()
     assert "may go unnoticed on db (no route), app (" in lab.harness.watcher.notes[0]
+    assert not (lab.root / "app" / LEASE).is_symlink()
 
 
 def test_hung_machine_delays_neither_other_renewals_nor_the_release(lab, monkeypatch):
