@@ -19,6 +19,7 @@ from blackstart.plugin.detection import is_blackstart_source, uses_blackstart
 from blackstart.plugin.shared_options import claim_inventory, is_defined, share_ansible_options
 
 CORE = "blackstart.plugin.core"
+_SITE_OPTIONS = ("--inventory", "--simulated", "--twin")
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
@@ -36,9 +37,9 @@ def pytest_load_initial_conftests(
         _activate(early_config, parser, args)
         return (yield)
     yield
-    # No other plugin has this option, so report why its file is not a valid inventory.
+    # No other plugin has these options, so report why the run has no valid inventory.
     _, unknown = parser.parse_known_and_unknown_args(args)
-    if any(argument.partition("=")[0] == "--inventory" for argument in unknown):
+    if any(argument.partition("=")[0] in _SITE_OPTIONS for argument in unknown):
         _activate(early_config, parser, args)
     return None
 

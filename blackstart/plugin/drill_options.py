@@ -16,6 +16,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.plugin import settings
 from blackstart.plugin.consent_hints import want_consent
+from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.targets import is_selected_by_name
 from blackstart.plugin.user_code import runs_user_code
 
@@ -77,8 +78,11 @@ def named_options(item: pytest.Item, site: str, namesakes: Iterable[pytest.Item]
     return replace(options, scenario=choose_name(item, namesakes, recorded))
 
 
-def site_kind_of(config: pytest.Config) -> SiteKind:
-    """Return where the drills of this run take place."""
+def site_kind_of(item: pytest.Item) -> SiteKind:
+    """Return where a test's drills take place, even if its fixtures have failed."""
+    if DRILL in item.stash:
+        return item.stash[DRILL].site.kind
+    config = item.config
     if config.getoption("twin"):
         return SiteKind.TWIN
     return SiteKind.SIMULATED if config.getoption("simulated") else SiteKind.REAL

@@ -38,7 +38,7 @@ def record_not_run(
     if marker is None or is_misuse or not has_target:
         return []
     drill = item.stash.get(DRILL, None)
-    kind = drill.site.kind if drill else site_kind_of(item.config)
+    kind = site_kind_of(item)
     clock = drill.site.clock if drill else SystemClock()
     fault = str(marker.kwargs.get("fault", "unknown"))
     targets = tuple(filter(None, [target_of(item)]))

@@ -19,7 +19,7 @@ EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "bla
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own
 result has not shown, and whether the drill was refused."""
 RESULT_CODE, SHOWN = "blackstart_result_code", "blackstart_shown"
-"""Attributes of the teardown's report of a scenario: the exit code of the whole test, and
+"""Attributes of the teardown's report of a scenario: the exit code of its verdict, and
 whether its printed result has all reasons."""
 HAS_RESULT = pytest.StashKey[bool]()
 """Marks a scenario, whose exit code and JUnit properties come from its result after teardown."""

@@ -42,7 +42,6 @@ class ScenarioRun:
         self._item = item
         self._inventory = inventory
         self._namesakes = namesakes
-        self._kind = site_kind_of(item.config)
         self.result = ScenarioResult(_recovery_s, self._write_interim_summary)
         self.on_close: list[Callable[[Sequence[Path]], None]] = []
         self._exit_codes: list[int] = []
@@ -55,7 +54,6 @@ class ScenarioRun:
             dict(item.config.getoption("allure_link_pattern", ())),
         )
         allure_commons.plugin_manager.register(self._allure)
-        separate_allure_trend(self._kind)
 
     def stop_recording(self) -> None:
         """Stop listening to Allure's API."""
@@ -66,6 +64,7 @@ class ScenarioRun:
         self._was_called |= report.when == "call"
         if report.when == "setup":
             self._keep_decorators()
+            separate_allure_trend(site_kind_of(self._item))
         is_xfail = report.skipped and hasattr(report, "wasxfail")
         self._is_expected_to_fail |= is_xfail
         if report.failed:
@@ -95,7 +94,10 @@ class ScenarioRun:
         exit_code = UsageError.exit_code if is_misused else verdict.exit_code
         setattr(report, RESULT_CODE, exit_code)
         setattr(report, SHOWN, self._is_shown and not is_misused)
-        return exit_code if self._exit_codes else 0  # an expected failure fails no run
+        if not self._exit_codes:  # an expected failure fails no run
+            return 0
+        # An exception in the test's own code proves nothing, but has pytest's exit code 1.
+        return min(exit_code, *self._exit_codes)
 
     def interrupt(self, error: BaseException) -> None:
         """Close the result of a test that will not end."""
@@ -154,8 +156,8 @@ class ScenarioRun:
             if attempt is not None and attempt.recovery_s is not None:
                 yield "recovery_s", attempt.recovery_s
                 yield "budget_s", attempt.applied_budget_s
-        if self.result.drills and self._kind is not SiteKind.REAL:
-            yield self._kind.value, "true"
+        if self.result.drills and (kind := site_kind_of(self._item)) is not SiteKind.REAL:
+            yield kind.value, "true"
 
 
 def _read_attempt(directory: Path) -> DrillHistoryEntry | None:

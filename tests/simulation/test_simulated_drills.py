@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from blackstart.plugin.simulated import NOTHING_PROVEN
+from blackstart.plugin.simulated import NO_REAL_FAULT, NOTHING_PROVEN
 from tests.support.drills.command_line import Ran, run, start
 from tests.support.paths import ROOT
 
@@ -105,7 +105,7 @@ def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_c
         "does not support this command (it may work on a real host): zpool scrub tank" in unknown[1]
     )
     assert told["test_promises_too_much[pve1]"][0] == "fail"
-    assert (ran.code, ran.last_line) == (1, NOTHING_PROVEN)
+    assert (ran.code, ran.last_line) == (1, NO_REAL_FAULT)
 
 
 def test_command_that_the_simulation_does_not_support_exits_3(tmp_path: Path) -> None:

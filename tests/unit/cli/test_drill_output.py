@@ -66,14 +66,12 @@ def test_drill_run_ends_with_each_failure_reason_once_and_the_counts_per_verdict
     ran = drill(home, "test_mine.py", "scenarios/test_node_reboot.py::test_node_reboot")
     assert ran.code == 1, ran.said
     assert ran.said.startswith("site      home (home.yaml)\n")
-    assert labelled(ran.said, "unproven") == [
-        "test_unproven[nuc1], test_unproven[nuc2]: one shared cause"
-    ]
+    not_run = labelled(ran.said, "UNPROVEN")
+    assert len(not_run) == ran.said.count("one shared cause") + ran.said.count("KeyError") == 3
+    assert not_run[2].endswith("test_mine.py:15: KeyError: 'missing'")
     assert labelled(ran.said, "skipped") == ["test_skipped: not on Sundays"]
-    assert "KeyError: 'missing'" in labelled(ran.said, "failed")[0]
     assert labelled(ran.said, "result") == [
-        "2 passed, 1 failed (test_crashes), "
-        "2 unproven (test_unproven[nuc1], test_unproven[nuc2]), 1 skipped"
+        "2 passed, 3 unproven (test_unproven[nuc1], test_unproven[nuc2], test_crashes), 1 skipped"
     ]
     assert (home / labelled(ran.said, "report")[0]).is_file()
     assert not re.search(r"(?m)^[.sFE]+( |$)|===|[\x1b\r]", ran.said)

@@ -68,7 +68,6 @@ CASES = [
     *((point, "interrupt") for point in AFTER_FAULT),
     *((point, "kill") for point in AFTER_FAULT[1:]),  # the kill sweep covers an open fault
 ]
-EXIT_CODES = {0: "pass", 1: "fail", 3: "unproven"}
 
 
 @seed(1)
@@ -117,7 +116,8 @@ class OwnerTests(RuleBasedStateMachine):
             assert run.exit_code != 0
             assert ("verdict", "pass") not in run.junit
         else:
-            views["exit code"] = [EXIT_CODES[run.exit_code]]
+            is_error_of_drill = problem == "error" and point in ("block", "invariant")
+            assert run.exit_code == (3 if is_error_of_drill else 0 if expected == "pass" else 1)
             views["junit"] = [value for name, value in run.junit if name == "verdict"]
             texts = (run.output, run.notification.body, files["report.html"].decode())
             assert not problem or all("orders were lost" in text for text in texts)
