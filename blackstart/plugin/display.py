@@ -232,7 +232,7 @@ def drill_observers(
     if not log:
         summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)
         return CompositeDrillObserver((ProgressPrinter(clock, write), *files, summary))
-    logged = ProgressPrinter(clock, _line_appender(Path(log)))
+    logged = ProgressPrinter(clock, _line_appender(config.invocation_params.dir / log))
     if config.getoption("plan"):
         return CompositeDrillObserver(
             (logged, FaultPlanPrinter(write, write.wait_until_written, display.reported))

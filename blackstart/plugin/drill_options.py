@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from blackstart.drills.safety.options import DrillOptions
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
+MAX_NAME_BYTES = 150
+"""The length of a drill's directory name, without the suffixes of a test's further drills."""
 TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
 """The variable in which tox keeps the value of ``CI``, which it does not pass on by default."""
 
@@ -45,6 +47,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     drills = config.rootpath / str(config.getoption("drills"))
     stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
     name = f"{stamp}-{item.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
+    name = name.encode()[:MAX_NAME_BYTES].decode(errors="ignore")
     return DrillOptions(
         scenario=item.name,
         budget_s=paced(parse_duration(marker.kwargs["budget"])),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -10,6 +11,7 @@ import allure_commons
 import pytest
 from allure_pytest.utils import allure_labels, allure_links, allure_name, allure_title
 
+from blackstart.drills.engine.scenario_errors import is_user_failure
 from blackstart.drills.engine.scenario_result import ScenarioResult
 from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import Unproven, UsageError
@@ -54,9 +56,18 @@ class ScenarioRun:
             dict(item.config.getoption("allure_link_pattern", ())),
         )
         allure_commons.plugin_manager.register(self._allure)
+        self._thread_hook = threading.excepthook
+        threading.excepthook = self._record_thread_error
+
+    def _record_thread_error(self, arguments: threading.ExceptHookArgs) -> None:
+        """Record an assertion that failed in a thread, of which pytest only warns."""
+        if arguments.exc_value is not None and is_user_failure(arguments.exc_value):
+            self.result.record_error(arguments.exc_value)
+        self._thread_hook(arguments)
 
     def stop_recording(self) -> None:
-        """Stop listening to Allure's API."""
+        """Stop listening to Allure's API and to the errors of threads."""
+        threading.excepthook = self._thread_hook
         allure_commons.plugin_manager.unregister(self._allure)
 
     def add_report(self, report: pytest.TestReport, error: BaseException | None) -> None:
@@ -104,6 +115,12 @@ class ScenarioRun:
         if not self.result.is_closed:
             self.result.record_error(error)
             self._close(error)
+            if (
+                isinstance(error, pytest.exit.Exception)
+                and error.returncode == 0
+                and self.result.drills
+            ):
+                error.returncode = self.result.verdict.exit_code
 
     def _close(self, interruption: BaseException | None = None) -> None:
         result, drill = self.result, self._item.stash.get(DRILL, None)

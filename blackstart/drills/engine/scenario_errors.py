@@ -7,8 +7,9 @@ import sys
 import sysconfig
 from traceback import walk_tb
 
+from blackstart.drills.engine.block_tracking import DrillFailed
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.errors import Found, format_location
+from blackstart.errors import Found, Unproven, describe_error, format_location
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.runtime.redaction import mask
@@ -21,13 +22,28 @@ _LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("p
 
 
 def is_failure(error: BaseException) -> bool:
-    """Return whether an exception is a failed assertion, or a group that contains one."""
+    """Return whether an exception is a failed assertion, or contains or has replaced one."""
+    if _replaced_failure(error) is not None:
+        return True
     if isinstance(error, BaseExceptionGroup):
         return any(map(is_failure, error.exceptions))
     pytest = sys.modules.get("pytest")  # ``recover`` imports this package, and must start quickly
     if pytest is not None and isinstance(error, pytest.fail.Exception):
         return not isinstance(error, pytest.xfail.Exception)
     return isinstance(error, AssertionError | Found)
+
+
+def is_user_failure(error: BaseException) -> bool:
+    """Return whether an assertion failed in the user's code, and not only within a library."""
+    return is_failure(error) and not isinstance(error, DrillFailed) and bool(_user_locations(error))
+
+
+def _replaced_failure(error: BaseException) -> BaseException | None:
+    """Return the failed assertion behind an error of a ``finally`` clause or a retry loop."""
+    if not isinstance(error, Exception) or isinstance(error, AssertionError | Unproven):
+        return None
+    earlier = error.__cause__ or error.__context__
+    return earlier if earlier and earlier is not error and is_user_failure(earlier) else None
 
 
 def is_interruption(error: BaseException) -> bool:
@@ -53,6 +69,8 @@ def judge_error(error: BaseException, target: str) -> Judgement:
 def _describe(error: BaseException) -> str:
     if isinstance(error, BaseExceptionGroup):
         return "; ".join(map(_describe, error.exceptions))
+    if (failure := _replaced_failure(error)) is not None:
+        return f"{_describe(failure)}\nthen {describe_error(error)}"
     if is_failure(error):
         return str(error) or "an assertion of the scenario failed"
     return f"{type(error).__name__}: {error}".removesuffix(": ")

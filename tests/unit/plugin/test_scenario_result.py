@@ -15,6 +15,8 @@ def test_rolling(drill):
             pass
 """
 ENDINGS = """
+import threading
+
 @pytest.fixture
 def broken(drill):
     with outage(drill):
@@ -52,6 +54,26 @@ def test_fail_behind_an_error(drill):
     finally:
         raise ConnectionError
 
+def test_fail_before_a_failed_cleanup(drill):
+    with outage(drill):
+        pass
+    try:
+        assert False, "lost"
+    finally:
+        raise ConnectionError
+
+def test_fail_in_a_thread(drill):
+    with outage(drill):
+        thread = threading.Thread(target=Asserting().judge, args=[None])
+        thread.start()
+        thread.join()
+
+@pytest.mark.parametrize("text", ["long" * 80])
+def test_pass_in_another_directory(drill, monkeypatch, text):
+    monkeypatch.chdir("/proc")
+    with outage(drill):
+        pass
+
 @pytest.mark.xfail(strict=True)
 def test_fail_as_expected(drill):
     with outage(drill):
@@ -81,7 +103,7 @@ def project(tmp_path):
 
 def test_every_ending_has_its_verdict_and_stops_no_later_drill(project):
     project.write(ENDINGS)
-    run = project.run()
+    run = project.run("--drill-log=drill.log")
     verdicts = {summary.scenario: summary.verdict for summary in run.summaries}
     assert verdicts == {name: name.split("_")[1] for name in verdicts}
     assert len(verdicts) == len(run.headlines) == ENDINGS.count("def test_")
@@ -124,9 +146,11 @@ def test_failed_block_stays_a_failure_if_the_test_is_killed(project):
     assert run.summaries[0].verdict == verify_pack(run.pack()).chain[0].verdict == "fail"
 
 
-def test_interrupt_reverts_the_fault_that_a_fixture_holds(project):
-    project.write(ENDINGS + "def test_interrupted(broken): raise KeyboardInterrupt")
-    (summary,) = project.run("-k", "test_interrupted").summaries
+def test_exit_reverts_the_fault_that_a_fixture_holds(project):
+    project.write(ENDINGS + "def test_exits(broken): pytest.exit('done', returncode=0)")
+    run = project.run("-k", "test_exits")
+    (summary,) = run.summaries
+    assert run.exit_code == 3
     assert (summary.verdict, summary.complete, summary.open_faults) == ("unproven", True, ())
 
 
