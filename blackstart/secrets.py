@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import stat
+from contextlib import suppress
 from pathlib import Path
 
 from pydantic import SecretStr
@@ -20,6 +21,9 @@ from blackstart.runtime.redaction import REDACTED, SHORTEST, register_secret
 
 MAX_BYTES = 1 << 16
 _WORLD = stat.S_IRWXO
+_WHOLE_FILES = ("ca", "known_hosts", "kubeconfig", "compare", "key", "more_keys")
+"""The inventory's keys for files that have public lines, such as the PEM header by which ``mask``
+recognises any private key."""
 
 
 class SecretText(SecretStr):
@@ -73,6 +77,18 @@ def resolve(reference: str, rack_secrets: Path | None, *, private: bool = True) 
             )
         register_secret(text)
     return SecretText(text)
+
+
+def register_secrets(document: object) -> None:
+    """Resolve the readable references in a dumped inventory, so that unused ones are masked too."""
+    if isinstance(document, dict):
+        register_secrets([value for key, value in document.items() if key not in _WHOLE_FILES])
+    elif isinstance(document, list | tuple):
+        for value in document:
+            register_secrets(value)
+    elif isinstance(document, str) and document.startswith(("env:", "file:")):
+        with suppress(UsageError):
+            resolve(document, None)
 
 
 def resolve_path(reference: str, rack_secrets: Path | None, *, private: bool = True) -> Path:

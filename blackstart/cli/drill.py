@@ -205,7 +205,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     if MAIN_JOB in words and shipped_module_name(Path(MAIN_JOB).absolute()) is None:
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
     words += [*_output_options(site_path(LOG), pytest_args), *pytest_args]
-    with telling.notifying_about_drills(inventory, pytest_args):
+    with telling.notifying_about_drills(inventory, pytest_args) as report_exit_code:
         if (
             inventory.rack is None
             and not _has_path_arguments(pytest_args)
@@ -213,6 +213,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         ):
             require_consent(inventory, short_path(inventory_file))
         code = location.run(pytest_command(*words), keep=keep)
+        report_exit_code(code)
     if code != UsageError.exit_code and not planned:
         drills = drills_directory(pytest_args)
         options = f"--results={site_path(RESULTS)}", f"--drills={drills}", "--after-drill"

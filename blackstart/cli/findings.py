@@ -64,8 +64,8 @@ def findings() -> None:
 def list_findings(inventory_file: str, drills: Path, output: Path | None, everything: bool) -> None:
     """List open findings, the most urgent first. Reads stored results only.
 
-    The exit code covers due dates, not severity. 0: no finding is overdue; 1: one is; 3: nothing
-    is stored for the site, not even a plan or a refused drill.
+    The exit code covers due dates, not severity. 0: no finding is overdue; 1: one is; 3: the site
+    has no record, because neither a drill nor verify has run here.
     """
     inventory = load(Path(inventory_file))
     today = datetime.now(UTC).date()
@@ -82,6 +82,8 @@ def list_findings(inventory_file: str, drills: Path, output: Path | None, everyt
     if of_drills := [finding for finding in blocking if finding.source != VERIFY]:
         console(output, width).print(Text(repair_step(of_drills)), soft_wrap=True)
     document = {**findings_as_json(book, inventory, today), "has_record": is_recorded}
+    if not is_recorded:
+        document["verdict"] = "unproven"
     if output is not None:
         write_atomically(json.dumps(document, indent=2) + "\n", output)
     sys.exit({"pass": 0, "fail": 1}.get(document["verdict"], 3))

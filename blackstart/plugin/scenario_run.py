@@ -28,6 +28,7 @@ from blackstart.reports.drill.annotations import write_annotations
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.history.record import DrillHistoryEntry, read_stored_drill
 from blackstart.runtime.shipped import shipped_module_name
+from blackstart.secrets import register_secrets
 
 NOT_CALLED = "the test's function did not run to its end, so it proves nothing"
 
@@ -50,6 +51,9 @@ class ScenarioRun:
         self._is_expected_to_fail = False
         self._was_called = False
         self._is_shown = False
+        is_custom = shipped_module_name(item.path) is None
+        if inventory is not None and is_custom and site_kind_of(item) is SiteKind.REAL:
+            register_secrets(inventory.model_dump())
         results = item.config.getoption("allure_report_dir", None)
         self._allure = AllureRecorder(
             item.config.invocation_params.dir / results if results else None,

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from blackstart.drills.engine.block_tracking import (
@@ -69,6 +70,7 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.text import join_first
 from blackstart.observe.suites.model import PytestSuite
 from blackstart.pace import paced
+from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
     from blackstart.drivers.testinfra_host import TestinfraHost
@@ -289,7 +291,8 @@ class Drill:
             foresight = FaultBlockLinter(place, written, self, type(self), self.inventory)
             wrong += foresight.mistakes(promised=bool(self._invariants))
             block.certain = foresight.certain
-            block.has_custom_code = has_custom_code(written.block.body)
+            is_custom = shipped_module_name(Path(place.code.co_filename)) is None
+            block.has_custom_code = is_custom and has_custom_code(written.block.body)
         if wrong:
             raise ScenarioError(wrong)
         if foresight is not None and foresight.complete:

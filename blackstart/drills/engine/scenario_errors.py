@@ -29,7 +29,9 @@ def is_failure(error: BaseException) -> bool:
         return any(map(is_failure, error.exceptions))
     pytest = sys.modules.get("pytest")  # ``recover`` imports this package, and must start quickly
     if pytest is not None and isinstance(error, pytest.fail.Exception):
-        return not isinstance(error, pytest.xfail.Exception)
+        functions = (frame.f_code.co_name for frame, _ in walk_tb(error.__traceback__))
+        is_timeout = "timeout_sigalrm" in functions  # pytest-timeout calls pytest.fail
+        return not (is_timeout or isinstance(error, pytest.xfail.Exception))
     return isinstance(error, AssertionError | Found)
 
 
@@ -57,6 +59,7 @@ def judge_error(error: BaseException, target: str) -> Judgement:
         verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
         return Judgement(name=error.name, target=error.target, verdict=verdict, reason=str(error))
     reason = _as_one_line(mask(_COLOUR.sub("", _describe(error))))
+    reason = reason.encode(errors="backslashreplace").decode()
     return Judgement(
         name=EngineVerdictReason.SCENARIO,
         target=target,

@@ -192,18 +192,23 @@ class AllureRecorder:
 
 def _mask_step(step: ExecutableItem) -> None:
     for named in (step, *step.attachments):
-        named.name = without_secrets(named.name)
+        named.name = named.name and _masked(str(named.name))
     for parameter in step.parameters:
         parameter.value = without_secrets({parameter.name: parameter.value})[parameter.name]
     if (details := step.statusDetails) is not None:
-        details.message, details.trace = without_secrets((details.message, details.trace))
+        details.message = _masked(details.message or "")
+        details.trace = _masked(details.trace or "")
     for inner in step.steps:
         _mask_step(inner)
 
 
 def _text(value: object) -> str:
-    text = mask(str(value.value if isinstance(value, Enum) else value))[:MAX_TEXT]
-    return text.encode(errors="backslashreplace").decode()
+    return _masked(str(value.value if isinstance(value, Enum) else value))[:MAX_TEXT]
+
+
+def _masked(text: str) -> str:
+    """Mask a text, and escape what UTF-8 cannot encode, such as an undecodable file name."""
+    return mask(text).encode(errors="backslashreplace").decode()
 
 
 def _parameters(values: Mapping[str, str]) -> dict[str, str]:

@@ -141,6 +141,7 @@ def run_of_drill(
         plan,
         began,
         summary.identity,
+        summary.targets,
     )
 
 

@@ -27,6 +27,7 @@ from blackstart.reports.findings.drill_runs import read_summary, runs_of_drills,
 from blackstart.reports.findings.migration import split_by_cause, with_drill_details, with_identity
 from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
 from blackstart.reports.findings.tracked_finding import (
+    ON_TWINS,
     OWNER,
     UNDECLARED,
     RecordedRun,
@@ -195,8 +196,10 @@ def has_record(book: FindingStore, drills: Path) -> bool:
     """Return whether a stored run could have opened a finding. A plan or a refusal could not."""
     if book.verified or book.findings:
         return True
-    summaries = (read_summary(drill_directory(drills, name)) for name in book.drills)
-    return any(summary and summary.marks.injected_at is not None for summary in summaries)
+    names = (name.removesuffix(ON_TWINS) for name in book.drills)
+    summaries = (read_summary(drill_directory(drills, name)) for name in names)
+    # The findings outlast a drill whose directory was deleted.
+    return any(summary is None or summary.marks.injected_at is not None for summary in summaries)
 
 
 @contextmanager

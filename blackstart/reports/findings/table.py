@@ -50,7 +50,8 @@ def describe_overdue_finding(item: TrackedFinding) -> str:
 def describe_closing(finding: TrackedFinding, close: str) -> str:
     """Say how a finding of a user's test closes, given the command that closes it by hand."""
     return (
-        f"a pass of {finding.custom_test} closes it; if that test was renamed or deleted: {close}"
+        f"a pass of {finding.custom_test} on the same target closes it; "
+        f"if that test was renamed or deleted: {close}"
     )
 
 

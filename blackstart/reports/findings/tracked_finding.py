@@ -348,6 +348,7 @@ class RecordedRun:
     plan: str = ""
     began: datetime | None = None
     test: ScenarioId | None = None
+    targets: tuple[str, ...] = ()
 
     def _has_scenario_of(self, finding: TrackedFinding) -> bool:
         if self.test is not None and finding.details.test is not None:
@@ -366,6 +367,8 @@ class RecordedRun:
             return False
         if result := self.said.get(finding.key[1:]):
             return result.clears(finding.item)
+        if finding.claim == EngineVerdictReason.SCENARIO and self.targets:
+            return self.whole and finding.target in self.targets  # a test may choose its target
         return self.whole and finding.claim in TOLD_WHEN_WRONG
 
 

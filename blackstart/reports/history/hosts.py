@@ -119,12 +119,10 @@ def _twin_drill_results(host: str, history: DrillHistory) -> Iterator[HostVerify
 
 
 def _drill_results(host: str, history: DrillHistory) -> Iterator[HostVerifyResult]:
-    """Yield the result of each scenario that really rebooted the host."""
+    """Yield the result of each scenario that really rebooted the host, or that failed on it."""
     for line in history.lines:
-        if not kind_of(line.fault).reboots:
-            continue
         real = [it for it in line.attempts if host in it.hosts and not it.simulated]
-        if not real:
+        if not real or not (kind_of(line.fault).reboots or open_failures(real)):
             continue
         attempt = (open_failures(real) or real)[-1]
         verdict, reason = attempt.verdict, attempt.qualified_reason

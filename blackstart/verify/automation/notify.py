@@ -49,22 +49,29 @@ class NotificationResult:
 
 
 @contextmanager
-def notifying_about_drills(inventory: Inventory, pytest_args: Sequence[str]) -> Iterator[None]:
+def notifying_about_drills(
+    inventory: Inventory, pytest_args: Sequence[str]
+) -> Iterator[Callable[[int], None]]:
     """Send one notification about the drills that ran in the block, even if it is interrupted.
 
     The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``,
-    or with ``--twin``.
+    or with ``--twin``. Pass pytest's exit code to the function that this yields.
     """
+    exit_codes: list[int] = []
     if inventory.notify is None or "--unattended" not in pytest_args or "--twin" in pytest_args:
-        yield
+        yield exit_codes.append
         return
     drills = drills_directory(pytest_args)
     before = list_journal_files(drills)
     try:
-        yield
+        yield exit_codes.append
     finally:
         recorded = tuple(_read_drills_of_site(inventory, list_journal_files(drills) - before))
         summary = _summarize_drills(inventory, drills, recorded)
+        if summary.verdict is Verdict.PASS and Verdict.FAIL.exit_code in exit_codes:
+            headline = "the drills passed, but a test or fixture without a drill failed"
+            lines = summary.body.splitlines()
+            summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
         sent_at = datetime.now(UTC)
         _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 

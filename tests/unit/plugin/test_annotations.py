@@ -32,7 +32,8 @@ def test_orders(drill, shop):
         with allure.step("count orders"):
             log_in("owner", os.environ["SECRET"])
     allure.dynamic.tag("nightly")
-    assert False, f"lost with password={os.environ['SECRET']}"
+    allure.attach(os.environ["TOKEN"], name="a secret of the inventory that no driver has used")
+    assert False, f"lost {os.fsdecode(bytes([233]))} with password={os.environ['SECRET']}"
 
 def test_other(drill):
     with outage(drill):
@@ -54,7 +55,9 @@ KEPT = (
 def test_annotations_outlive_the_next_run_without_their_secrets(tmp_path, with_allure):
     project = OwnerProject(tmp_path)
     project.write(SCENARIOS)
-    run = project.run("-k", "test_orders", with_allure=with_allure, SECRET="hunter22")
+    run = project.run(
+        "-k", "test_orders", with_allure=with_allure, SECRET="hunter22", TOKEN="hunter22-pve"
+    )
     stored = [file for file in (tmp_path / "reports").rglob("*") if file.is_file()]
     stored.append(tmp_path / "junit-1.xml")
     assert not [file for file in stored if b"hunter22" in file.read_bytes()]

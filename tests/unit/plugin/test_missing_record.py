@@ -26,7 +26,7 @@ def test_plans_and_refused_drills_are_not_a_record(pytester, options, has_record
     listing = CliRunner().invoke(findings, ["list", "--inventory=lab.yaml", "--json=list.json"])
 
     assert has_record or "no record" in first_output
-    assert plan.ret == 0
+    assert (plan.ret, listing.exit_code) == (0, 0 if has_record else 3)
     assert ("blockers: passed" if has_record else "blockers: no record") in plan.stdout.str()
     assert ("0 open" if has_record else "no record") in listing.output
     assert json.loads(Path("list.json").read_text())["has_record"] is has_record

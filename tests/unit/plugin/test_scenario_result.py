@@ -1,12 +1,17 @@
 """A scenario has one result, which closes after its teardown."""
 
 import json
+from datetime import UTC, datetime
 
 import pytest
 
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.reports.evidence.pack import verify_pack
+from blackstart.reports.history.hosts import hosts_of
+from blackstart.reports.history.record import DrillHistory, DrillHistoryEntry, ScenarioHistory
+from blackstart.reports.history.verifications import VerifyHistory
 from tests.support.drills.owner_project import OwnerProject
+from tests.support.sites.inventories import small_site
 
 ROLLING = """
 def test_rolling(drill):
@@ -79,6 +84,12 @@ def test_fail_as_expected(drill):
     with outage(drill):
         pass
     assert False, "lost"
+
+@pytest.mark.timeout(200, func_only=True)
+def test_unproven_after_a_timeout(drill):
+    with outage(drill):
+        pass
+    signal.raise_signal(signal.SIGALRM)
 
 def test_unproven_after_a_skip(skipping):
     pass
@@ -211,6 +222,28 @@ def test_assertion_after_several_drills_concerns_all_of_their_targets(project):
     project.run()
     (finding,) = project.findings.open_findings
     assert sorted(finding.results[0].touches) == ["a1", "a2"]
+
+
+def test_pass_on_another_target_closes_no_finding(project):
+    project.write("""
+        def test_primary(drill):
+            with outage(drill, node=os.environ["PRIMARY"]):
+                assert os.environ["PRIMARY"] == "a2"
+    """)
+    assert [project.run(PRIMARY=node).exit_code for node in ("a1", "a2")] == [1, 0]
+    assert [finding.target for finding in project.findings.open_findings] == ["a1"]
+
+
+@pytest.mark.parametrize(("verdict", "state"), [("fail", "fail"), ("pass", "unproven")])
+def test_drill_without_a_reboot_can_fail_its_host_but_not_prove_it(verdict, state):
+    times = {"started": datetime.now(UTC), "recovery_s": None, "back_s": {}, "budget_s": 60}
+    attempt = DrillHistoryEntry(drill="one", verdict=verdict, reason="", hosts=["a1"], **times)
+    line = ScenarioHistory(
+        scenario="test_a", fault="service-stop", targets=["a1"], attempts=[attempt]
+    )
+    history = DrillHistory(site="lab", lines=[line], undrilled=(), unreadable=())
+    hosts = hosts_of(small_site(), history, VerifyHistory(site="lab"))
+    assert {host.name: host.verdict for host in hosts} == {"a1": state, "a2": "unproven"}
 
 
 def test_result_says_when_custom_code_ran_after_the_boot(project):

@@ -236,6 +236,22 @@ def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path
     assert told[0].body.splitlines()[-1] == line
 
 
+@pytest.mark.parametrize(("exit_code", "verdict"), [(0, "pass"), (1, "fail")])
+def test_failed_test_without_a_drill_fails_the_notification(
+    tmp_path, monkeypatch, exit_code, verdict
+):
+    site = load(resolve_shipped("inventory/rack.yaml")).model_copy(update={"notify": Notify()})
+    sent = []
+    monkeypatch.setattr(
+        telling, "send_with_heartbeat", lambda _, message: sent.append(message) or ()
+    )
+    arguments = [f"--drills={tmp_path}/drills", "--unattended"]
+    with telling.notifying_about_drills(site, arguments) as report_exit_code:
+        make(tmp_path / "drills", Story(), 1)
+        report_exit_code(exit_code)
+    assert [message.verdict for message in sent] == [verdict]
+
+
 def test_overdue_findings_are_printed_with_owner_and_due_date(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
