@@ -69,29 +69,29 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     scan = partial(
         find_open_faults, drills, inventory.site, lease_directory(), since=location.made_at
     )
-    found = scan()
+    survey = scan()
     good = not elsewhere
     with BackgroundPrinter() as aside:
         for line in elsewhere:
             aside.queue_line(line)
-        if found.open:
-            aside.queue_line(f"{inventory.site}: {count(len(found.open), 'open fault')}")
-        elif good and not found.unread:
+        if survey.open:
+            aside.queue_line(f"{inventory.site}: {count(len(survey.open), 'open fault')}")
+        elif good and not survey.unread:
             nowhere = "" if drills.is_dir() else f" ({drills} does not exist)"
             aside.queue_line(f"{inventory.site} has no open faults{nowhere}")
-        for fault in found.open:
+        for fault in survey.open:
             aside.queue_line(f"  {fault}")
         try:
             if list_only:
-                good &= not found.open
+                good &= not survey.open
             else:
                 good &= _revert_open_faults(
                     inventory, location, Path(inventory_file).stat().st_uid, drills, aside
                 )
-                if found.unread:  # the hosts may have confirmed the undo of a lost journal
-                    found = scan()
+                if survey.unread:  # the hosts may have confirmed the undo of a lost journal
+                    survey = scan()
         finally:
-            for error in found.unread:
+            for error in survey.unread:
                 aside.queue_line(
                     f"UNREADABLE DRILL JOURNAL, which may hide an unreverted fault: {error}",
                     err=True,
@@ -99,7 +99,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
     if aside.lost:
         with suppress(OSError):
             click.echo(f"blackstart: some output could not be printed: {aside.lost}", err=True)
-    if not good or found.unread or aside.lost:
+    if not good or survey.unread or aside.lost:
         sys.exit(Unproven.exit_code)
 
 

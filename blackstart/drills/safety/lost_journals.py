@@ -24,7 +24,6 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.values.text import join_with_and
 from blackstart.runtime.permissions import sudo_caller
 
-ENDED_BY_BOOT = frozenset({"reboot", "hard-reset", "power-cut", "cold-start", "guest-reboot"})
 HAS_BOOTED = "systemctl is-system-running | grep -qxE 'running|degraded'"
 
 
@@ -32,7 +31,7 @@ def undo_checks(plans: Sequence[FaultPlan]) -> list[UndoCheck]:
     """Return the checks that confirm the end of all faults, or none if one needs its journal."""
     checks: list[UndoCheck] = []
     for plan in plans:
-        if plan.fault in ENDED_BY_BOOT and not uses_switches(plan):
+        if kind_of(plan.fault).boots_before_block and not uses_switches(plan):
             checks += (UndoCheck(host, HAS_BOOTED) for host in plan.nodes_down or (plan.target,))
         elif not plan.undo or kind_of(plan.fault).reverted_by:
             return []

@@ -242,7 +242,7 @@ def test_drill_without_a_reboot_can_fail_its_host_but_not_prove_it(verdict, stat
         scenario="test_a", fault="service-stop", targets=["a1"], attempts=[attempt]
     )
     history = DrillHistory(site="lab", lines=[line], undrilled=(), unreadable=())
-    hosts = hosts_of(small_site(), history, VerifyHistory(site="lab"))
+    hosts = hosts_of(small_site(), history, VerifyHistory())
     assert {host.name: host.verdict for host in hosts} == {"a1": state, "a2": "unproven"}
 
 
