@@ -268,10 +268,11 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
+MOUNTED = builtin_section("mounted", _MOUNTED, source="/proc/self/mounts")
 MOUNTS = HostFactTopic(
     _parse_facts,
     (
-        builtin_section("mounted", _MOUNTED, source="/proc/self/mounts"),
+        MOUNTED,
         shell_section(
             "crypt_keys", 8, HIDDEN + _SH("crypt_keys"), source="key files of /etc/crypttab"
         ),
