@@ -24,6 +24,7 @@ from blackstart.drills.safety.host_lease import HostLeaseClient, HostLeaseStatus
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
 from blackstart.drills.safety.site_lock import controller_id, lease_directory
 from blackstart.drills.safety.state_directory import user_at_host
+from blackstart.drills.workloads.leftovers import LeftoverCanary, find_leftover_canaries
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
@@ -70,6 +71,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
         find_open_faults, drills, inventory.site, lease_directory(), since=location.made_at
     )
     survey = scan()
+    owner = Path(inventory_file).stat().st_uid
     good = not elsewhere
     with BackgroundPrinter() as aside:
         for line in elsewhere:
@@ -85,11 +87,13 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
             if list_only:
                 good &= not survey.open
             else:
-                good &= _revert_open_faults(
-                    inventory, location, Path(inventory_file).stat().st_uid, drills, aside
-                )
+                good &= _revert_open_faults(inventory, location, owner, drills, aside)
                 if survey.unread:  # the hosts may have confirmed the undo of a lost journal
                     survey = scan()
+            leftovers = find_leftover_canaries(
+                drills, inventory.site, lease_directory(), since=location.made_at, owner=owner
+            )
+            good &= _print_leftover_canaries([*leftovers], aside)
         finally:
             for error in survey.unread:
                 aside.queue_line(
@@ -101,6 +105,13 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
             click.echo(f"blackstart: some output could not be printed: {aside.lost}", err=True)
     if not good or survey.unread or aside.lost:
         sys.exit(Unproven.exit_code)
+
+
+def _print_leftover_canaries(leftovers: list[LeftoverCanary], aside: BackgroundPrinter) -> bool:
+    """List the canaries' directories that remain, and return whether there are none."""
+    for leftover in leftovers:
+        aside.queue_line(f"LEFTOVER of a canary: {leftover.location}", err=True)
+    return not leftovers
 
 
 def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:

@@ -198,6 +198,7 @@ def connect(
             census=census,
             slowness_notice=describe_slow_hosts(factors),
             background_runner=background_runner,
+            stream=over_ssh.stream,
             drill_notice=drill_notice,
             locate_guests=cluster.locate_guests if cluster else None,
         )

@@ -556,6 +556,9 @@ class SiteDrivers:
 
     It renews the lease on the hosts; a site without one, such as a simulation, has no such lease.
     """
+    stream: Callable[..., AbstractContextManager[Any]] | None = None
+    """Starts a command and yields its ssh channel, as ``SshRunner.stream``; ``None`` if simulated.
+    """
     drill_notice: str = ""
     """A line that names a drill that was running when the checks connected, if there was one."""
 

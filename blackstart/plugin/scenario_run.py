@@ -167,7 +167,7 @@ class ScenarioRun:
                 self._allure.add_title(allure_name(item, *arguments))
 
     def _junit_properties(self) -> Iterator[tuple[str, object]]:
-        """Yield the verdict, which JUnit cannot express, and each drill with its times."""
+        """Yield the verdict, which JUnit cannot express, and each drill with its figures."""
         yield "verdict", self.result.verdict.value
         for drill in self.result.drills:
             yield "drill", drill.log.directory.name
@@ -177,6 +177,10 @@ class ScenarioRun:
             if attempt is not None and attempt.recovery_s is not None:
                 yield "recovery_s", attempt.recovery_s
                 yield "budget_s", attempt.applied_budget_s
+            for workload in attempt.workloads if attempt else ():
+                yield from (
+                    (f"{workload.name}.{name}", value) for name, value in workload.figures()
+                )
         if self.result.drills and (kind := site_kind_of(self._item)) is not SiteKind.REAL:
             yield kind.value, "true"
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -35,6 +35,7 @@ from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.engine.scenario_errors import is_failure, is_interruption
 from blackstart.drills.engine.scenario_lint import (
     LATE,
+    LATE_WORKLOAD,
     NESTED,
     FaultBlockLinter,
     condition_error,
@@ -48,6 +49,7 @@ from blackstart.drills.engine.scenario_result import PendingDrill, ScenarioResul
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.source import ScenarioVariableScope
 from blackstart.drills.engine.strength import FaultBlockDuration
+from blackstart.drills.engine.workloads import DrillWorkloads
 from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
@@ -62,8 +64,9 @@ from blackstart.drills.safety.options import (
     unused_path,
 )
 from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.workloads.definitions import Workload, define_requests, define_writes
 from blackstart.drivers.base import CommandRunner, SiteDrivers
-from blackstart.errors import BlackstartError, Refusal, ScenarioError, scenario_error
+from blackstart.errors import BlackstartError, Refusal, ScenarioError, calling_line, scenario_error
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.facts import SiteFacts
@@ -99,6 +102,7 @@ class Drill:
     """The options of this run, such as ``budget_s`` and the drill's ``directory``."""
     observer: DrillObserver
     _invariants: list[Invariant] = field(default_factory=list)
+    _workloads: dict[str, Workload] = field(default_factory=dict)
     _run: DrillExecutor | None = None
     _runner: CommandRunner | None = None
     _before: SiteFacts | None = None
@@ -173,6 +177,61 @@ class Drill:
                 self._invariants.append(item)
         if self.blocks.running_block is not None:
             self.blocks.running_block.reached.append(sys._getframe(1).f_lineno)
+
+    def writes(  # noqa: PLR0913
+        self,
+        name: str,
+        write: Callable[[str], object],
+        read: Callable[[], Iterable[str | bytes]],
+        *,
+        max_data_loss: str | float = "0s",
+        interval: str | float = "1s",
+        timeout: str | float = "5s",
+    ) -> None:
+        """Call ``write(key)`` with unique keys throughout the following drills. After each
+        recovery, ``read()`` must return every key whose write returned. Call this before the
+        ``fault`` block.
+
+        Raises ``ScenarioError`` for an invalid argument.
+        """
+        durations = {"max_data_loss": max_data_loss, "interval": interval, "timeout": timeout}
+        self._add_workload("writes", partial(define_writes, name, write, read, **durations))
+
+    def requests(
+        self,
+        name: str,
+        request: Callable[[], object],
+        *,
+        max_outage: str | float | None = None,
+        interval: str | float = "1s",
+        timeout: str | float = "5s",
+    ) -> None:
+        """Call ``request()`` throughout the following drills, and measure its outage. It fails if
+        it raises, times out or returns ``False``. Call this before the ``fault`` block.
+
+        Raises ``ScenarioError`` for an invalid argument.
+        """
+        durations = {"interval": interval, "timeout": timeout}
+        self._add_workload(
+            "requests", partial(define_requests, name, request, max_outage, **durations)
+        )
+
+    def _add_workload(self, method: str, define: Callable[[], Workload]) -> None:
+        """Add a workload, or replace one of the same name that an earlier drill has used."""
+        with self._recording_errors():
+            if self.blocks.running_block is not None:
+                raise scenario_error(LATE_WORKLOAD.format(method))
+            try:
+                workload = define()
+            except ValueError as error:
+                raise scenario_error(f"drill.{method}: {error}") from None
+            if workload.name in (*self.blocks.unused_workloads, *self.inventory.canaries):
+                raise scenario_error(
+                    f"drill.{method}: another workload or a canary is named {workload.name!r}; "
+                    "choose another name"
+                )
+        self._workloads[workload.name] = workload
+        self.blocks.unused_workloads[workload.name] = calling_line()
 
     def hold(self, seconds: float) -> None:
         """Keep the fault active for ``seconds``. Call this inside the ``fault`` block.
@@ -253,6 +312,7 @@ class Drill:
         )
         block = FaultContextState(str(place))
         self.blocks.all.append(block)
+        self.blocks.unused_workloads.clear()
         block.around = self._run_block(block, place, (fault, *then))
         return block.around
 
@@ -352,6 +412,7 @@ class Drill:
                 faults,
                 log,
                 stack.enter_context(closing(SiteLease(self.site, self.options, log))),
+                DrillWorkloads(site, self.options, log, clock, [*self._workloads.values()]),
                 forecaster,
                 self._suites,
                 holds,

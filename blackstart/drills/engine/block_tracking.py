@@ -20,6 +20,7 @@ TOO_EARLY = (
     "the block ended before this drill.recovers call ran; move the call up, or put it under a "
     "condition"
 )
+NEVER_RAN = "no drill.fault follows this workload, so it never ran; move it before the block"
 NEVER_LEFT = "this drill.fault was entered but never exited; write: with drill.fault(...):"
 
 
@@ -83,11 +84,13 @@ class FaultContextTracker:
     """All ``drill.fault`` blocks of one test, in order.
 
     ``wrong`` is the first error that a drill method raised in the current block. It is kept so that
-    the test still fails if the scenario catches it.
+    the test still fails if the scenario catches it. ``unused_workloads`` has the ``FILE:LINE`` of
+    each workload that no block has followed yet.
     """
 
     all: list[FaultContextState] = field(default_factory=list)
     wrong: BaseException | None = None
+    unused_workloads: dict[str, str] = field(default_factory=dict)
 
     @property
     def running_block(self) -> FaultContextState | None:
@@ -107,6 +110,7 @@ class FaultContextTracker:
     def clear_reported(self) -> None:
         """Forget the finished blocks and their errors, because pytest has reported them."""
         self.wrong = None
+        self.unused_workloads.clear()
         self.all = [block for block in self.all if block.state == "open"]
 
     def unreported_error(self, *, over: bool) -> BaseException | None:
@@ -126,6 +130,8 @@ class FaultContextTracker:
                 block.ended_by is not None and not (passed and refused)
             ):
                 return block.swallowed_error()
+        if over and passed and self.unused_workloads:
+            return scenario_error(NEVER_RAN, at=next(iter(self.unused_workloads.values())))
         return None
 
 

@@ -66,6 +66,8 @@ class DrillHostStates:
     """The hosts that came back without a loss, for the next drill."""
     has_waited: bool = False
     """Whether any host was not back yet in its first read after the fault."""
+    has_losses: bool = False
+    """Whether any host had lost something when the wait for it ended."""
     _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
     _fault: FaultPlanWithTimestamps | None = None
@@ -229,6 +231,7 @@ class DrillHostStates:
                 races = read_lost_races(wait.reader.runner, result.with_logs(logs))
                 self._records[name] = replace(self._records[name], logs=logs, races=races)
                 self.timer.readings[name] += wait.readings
+                self.has_losses |= bool(result.losses)
                 if not (result.losses or result.unread or result.tolerated):
                     last = wait.samples[-1]
                     read = TimestampedHostState(last.began, result.after, last.at)

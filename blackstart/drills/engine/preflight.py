@@ -33,6 +33,7 @@ from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_guests_before,
 )
+from blackstart.drills.engine.workloads import DrillWorkloads
 from blackstart.drills.faults.base import Fault, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.chain import next_chain_link
@@ -201,7 +202,11 @@ class ProbeRecording:
         if self.stopped or not self.started:
             return
         self.stopped, self.series = True, self.session.stop()
-        text = ",\n".join(item.model_dump_json() for item in self.series)
+        self.save()
+
+    def save(self, others: Sequence[ProbeSeries] = ()) -> None:
+        """Save the probes' samples, followed by these others."""
+        text = ",\n".join(item.model_dump_json() for item in (*self.series, *others))
         self.log.save("samples.json", f"[{text}]")
 
 
@@ -216,6 +221,7 @@ class ApprovedDrillContext:
     watch: ProbeRecording
     states: DrillHostStates
     lease: SiteLease
+    workloads: DrillWorkloads
     forecaster: RecoveryForecaster | None = None
     suites: DrillTestSuiteRunner | None = None
     hold_s: float = 0.0
@@ -306,6 +312,7 @@ class DrillPreflight:
     faults: Sequence[Fault]
     log: DrillLogWriter
     lease: SiteLease
+    workloads: DrillWorkloads
     forecaster: RecoveryForecaster | None = None
     suites: Sequence[PytestSuite] = ()
     holds: FaultBlockDuration = field(default_factory=FaultBlockDuration)
@@ -347,6 +354,7 @@ class DrillPreflight:
             watch = ProbeRecording(self.site.probes(), self.log)
             try:
                 watch.start_if_only_pings()
+                self.workloads.start_canaries()
                 states.read_baselines(self.previous)
                 self.check_baselines(states.records)
                 suites = DrillTestSuiteRunner(self.site, self.log, clock, self.suites, self.faults)
@@ -366,6 +374,7 @@ class DrillPreflight:
             except BaseException:
                 # a write error must not replace the error being raised
                 self.log.rolling_back = True
+                self.workloads.close()
                 watch.stop()
                 if monitors is not None:
                     monitors.close()
@@ -378,6 +387,7 @@ class DrillPreflight:
             watch,
             states,
             self.lease,
+            self.workloads,
             self.forecaster,
             suites,
             tuned.hold_s,
@@ -428,6 +438,7 @@ class DrillPreflight:
             self._show_strength(tuned)
             for plan in plans:
                 self._show_plan(plan)
+            self.workloads.select(plans)
             self._warn_of_blockers(plans)
             before = with_undeclared_guests_before(
                 self.site.inventory, self._retry_if_silent(facts()), plans
@@ -605,8 +616,9 @@ class DrillPreflight:
             self.log.note(f"rescue: {command}")
 
     def wait_for_steady_baseline(self, probes: ProbeRunnerProtocol) -> None:
-        """Wait until all probes succeed steadily. Raises ``Refusal`` if they do not."""
+        """Wait until all probes and workloads succeed steadily, or raise ``Refusal``."""
         with self.log.phase("baseline", "steady state before the fault"):
+            self.workloads.start_and_require_steady_state()
             wait = RecoveryWaiter(self.site, probes, STEADY_S, self.log.note)
             if isinstance(probes, ProbeRunner):
                 wait.run(STEADY_S)  # every probe has sent its first request by then

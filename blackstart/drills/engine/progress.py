@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from blackstart.drills.engine.clock import InterruptibleClock
 from blackstart.drivers.base import CommandResult, CommandRunner, GuestControl, SiteDrivers
+from blackstart.drivers.connection_groups import connection_group
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 
@@ -36,6 +37,8 @@ class ProgressReportingRunner:
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
         """Run a command, extending the hang deadline by its timeout."""
+        if connection_group():  # a workload continues even if the drill hangs
+            return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
         with _counting_as_progress(self.clock, timeout_s):
             return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
 

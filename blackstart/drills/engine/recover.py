@@ -32,6 +32,7 @@ from blackstart.drills.safety.open_faults import (
     unregister_closed_drills,
 )
 from blackstart.drills.safety.site_lock import can_lock_site, controller_id, hold_site_lock
+from blackstart.drills.workloads.leftovers import find_leftover_canaries, remove_leftover_canary
 from blackstart.drivers.base import Clock, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, JournalError, Refusal
@@ -99,10 +100,10 @@ class LeftoverFaultReverter:
     owner: int | None = None
 
     def run(self) -> tuple[FaultRevertResult, ...]:
-        """Revert and confirm every open fault; a failure does not stop the next one.
+        """Revert and confirm every open fault, then remove what canaries have left.
 
-        A damaged journal is skipped, and ``find_open_faults`` reports it. Raises ``Refusal`` while
-        a drill is running on this site.
+        A failure does not stop the next one. A damaged journal is skipped, and ``find_open_faults``
+        reports it. Raises ``Refusal`` while a drill is running on this site.
         """
         name, since = self.site.inventory.site, self.site.made_at
         locked = hold_site_lock(name, "recover", self.site.clock, self.leases)
@@ -112,6 +113,10 @@ class LeftoverFaultReverter:
                 results = tuple(self._recover_fault(fault) for fault in waiting)
                 for message in close_drills_without_journal(self.site, self.leases, self.owner):
                     self._show_message(message)
+                for leftover in find_leftover_canaries(
+                    self.drills, name, self.leases, since=since, owner=self.owner
+                ):
+                    self._show_message(remove_leftover_canary(self.site, leftover))
                 return results
             finally:
                 unregister_closed_drills(self.leases, name, since)

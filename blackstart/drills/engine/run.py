@@ -67,6 +67,7 @@ from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
+from blackstart.drills.workloads.judge import FaultWindow
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
@@ -114,6 +115,8 @@ class DrillExecutor:
         self._automounts = AutomountProbeSuspender(admitted.watch.session, admitted.plan)
         self._states, self._suites = admitted.states, admitted.suites
         self._monitors = admitted.monitors
+        self._workloads = admitted.workloads
+        self._workload_judgements: list[Judgement] = []
         self._services_back_s = 0.0
         self._forecaster = admitted.forecaster
         self._log = log
@@ -124,6 +127,7 @@ class DrillExecutor:
         self._active_at = 0.0
         self._block_began_at = 0.0
         self._began_wall = 0.0
+        self._reverted_at = 0.0
         self._ended_at = 0.0
         self._fault_duration_s: float | None = None
         self._off_s = admitted.plan.planned_downtime_s
@@ -403,6 +407,7 @@ class DrillExecutor:
                         proof = rollback.confirm_and_close(plan, self._fault, wrong)
         self._fault_context.close()
         self._planned = False
+        self._reverted_at = self._clock.monotonic()
         if not proof.holds:
             reason = (
                 "the revert could not be confirmed, so the fault stays open in the drill "
@@ -471,6 +476,7 @@ class DrillExecutor:
     def report_forced_exit(self) -> None:
         """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
+        self._workloads.abandon()
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         if self._site.twin:
             self._log.note(
@@ -538,6 +544,7 @@ class DrillExecutor:
                 judging.judge_site(
                     harm_invariants(invariants), self._build_evidence(after), self._states.records
                 )
+                judging.report_judgements(self._workload_judgements)
             elif may_judge:
                 judging.report_judgements(self._leases.judge(self._build_evidence(after)))
                 monitors, hosts = self._monitors, self._states.records
@@ -547,6 +554,7 @@ class DrillExecutor:
                 judging.report_judgements(self._suites.judgements if self._suites else ())
                 judging.report_judgements(self._failover.judge())
                 judging.report_judgements(self._resolvers.judge())
+                judging.report_judgements(self._workload_judgements)
                 self._judge_unrecovered()
             elif self._injecting:
                 judging.judge_harm(invariants, self._build_evidence(after))
@@ -557,16 +565,25 @@ class DrillExecutor:
         if may_judge and not is_cut_short and self._forecaster is not None:
             score_forecast(self._forecaster, self._log)
         self.close()
+        self._keep_last_reads(last_reads, snapshot if may_judge else None)
+
+    def _keep_last_reads(
+        self, last_reads: PreviousDrillFactsCache, facts: SiteFacts | None
+    ) -> None:
+        if self._workloads.declared:  # their effects must not become the next drill's baseline
+            return
         last_reads.hosts = self._states.recovered
-        has_passed = may_judge and all(item.verdict is Verdict.PASS for item in self._log.verdicts)
+        has_passed = facts is not None and all(
+            item.verdict is Verdict.PASS for item in self._log.verdicts
+        )
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
         if has_passed and not (self._suites and self._suites.suites):
-            last_reads.facts = snapshot
+            last_reads.facts = facts
 
     def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> bool:
-        """Wait for each host, then for each suite, until its budget ends; false if halted.
+        """Wait for each host, suite and workload until its budget ends; false if halted.
 
-        The suites come last, because their commands could start a service or trigger a mount.
+        The hosts come first, because a suite's commands could start a service or trigger a mount.
         """
         plan, counted_from = self._plan, self._began_at + (self._fault_duration_s or 0.0)
         if self._site.twin:
@@ -588,11 +605,25 @@ class DrillExecutor:
                 self._wait_for_monitors(deadlines, counted_from)
                 if self._suites is not None:
                     self._suites.wait_until_passing(counted_from + self._terms.budget_s)
+                self._wait_for_workloads(counted_from)
         except DrillAborted as error:
             self.record_error(error)
             self._report_errors()
             return False
         return True
+
+    def _wait_for_workloads(self, counted_from: float) -> None:
+        window = FaultWindow(
+            began_at=self._began_at,
+            ended_at=self._reverted_at,
+            counted_from=counted_from + max(self._plan.extra_downtime_s.values(), default=0.0),
+            budget_s=self._terms.budget_s,
+            hold_s=self._site.inventory.hold,
+            is_timed=not self._site.twin,
+        )
+        self._workload_judgements = self._workloads.wait_and_judge(
+            window, has_site_failed=bool(self._missing) or self._states.has_losses
+        )
 
     def _wait_for_monitors(self, deadlines: Mapping[str, float], counted_from: float) -> None:
         if self._monitors is None:
@@ -652,9 +683,11 @@ class DrillExecutor:
         self._follow_ups.judge_ineffective_faults()
 
     def close(self) -> None:
-        """Stop the timer renewals, probes and consoles, and write the final journal entry."""
+        """Stop the renewals, probes, workloads and consoles, and write the final journal entry."""
         self._fault_context.close()
         self._stop_probes()
+        if series := self._workloads.close():
+            self._watch.save(series)
         self._pods.stop()
         if self._monitors is not None:
             self._monitors.close()

@@ -178,6 +178,7 @@ SIMPLE = (ast.Expr, ast.Assign, ast.AugAssign, ast.Assert, ast.Return, ast.Raise
 WITHIN = ("recovers", "hold", "hold_until")
 """The drill methods that may only be called inside a ``drill.fault`` block."""
 LATE = "drill.{} after the block of drill.fault has no effect; move it into the block"
+LATE_WORKLOAD = "drill.{} must start before the fault; move it before the block of drill.fault"
 NESTED = (
     "drill.fault blocks cannot be nested; put them in sequence or, if the second fault ends by "
     "itself, pass both faults to one call: drill.fault(one, two)"
@@ -346,7 +347,7 @@ class FaultBlockLinter:
         return False
 
     def _lint_attributes(self, parts: Sequence[ast.AST]) -> Iterator[Problem]:
-        """Yield nested ``drill.fault`` calls and uses of attributes that a drill does not have."""
+        """Yield the calls that a block must not make, and unknown attributes of the drill."""
         fields = getattr(self.kind, "__dataclass_fields__", ())
         has = {name for name in (*dir(self.drill), *dir(self.kind), *fields) if name[0] != "_"}
         for part in parts:
@@ -354,6 +355,8 @@ class FaultBlockLinter:
                 continue
             if part.attr == "fault":
                 yield part.lineno, NESTED
+            elif part.attr in ("writes", "requests"):
+                yield part.lineno, LATE_WORKLOAD.format(part.attr)
             elif part.attr not in has and isinstance(part.ctx, ast.Load):
                 similar = get_close_matches(part.attr, has, n=1) or WITHIN
                 yield (

@@ -19,6 +19,7 @@ from pydantic import ValidationError
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedDrillJournal, journals, read
+from blackstart.drills.safety.open_canaries import open_canaries_in
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
     sites_with_open_drills,
@@ -140,13 +141,15 @@ def open_faults(drills: Path, site: str, leases: Path | None = None) -> tuple[Un
 def unregister_closed_drills(leases: Path, site: str, since: float = 0.0) -> None:
     """Remove the drills with no open fault, or older than ``since``, from the list of open drills.
 
-    A drill whose journal is missing or unreadable stays on the list. Nothing is raised.
+    A drill stays on the list if its journal is missing or unreadable, or if it has left a canary's
+    directory. Nothing is raised.
     """
     for entry in read_open_drills(leases, site)[0]:
-        with suppress(JournalError):
+        with suppress(JournalError, ValueError, LookupError):
             if entry.made_at < since or (
                 entry.journal_error is None
                 and not tuple(_open_faults_in_journal(entry.journal, site, begun=True))
+                and not open_canaries_in(read(entry.journal))
             ):
                 unregister_open_drill(entry)
 

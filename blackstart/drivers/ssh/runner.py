@@ -20,6 +20,7 @@ from paramiko import Channel
 from paramiko.ssh_exception import SSHException
 
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.connection_groups import connection_group
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget, to_driver_error, unreachable_cause
 from blackstart.drivers.ssh.exchange import run_on_channel
@@ -56,6 +57,7 @@ class SshRunner:
         self._links = {host: self._new_link(host, target) for host, target in targets.items()}
         self._closed = frozenset(closed)
         self._reachability = reachability or UnreachableEndpoints()
+        self._groups: dict[str, SshRunner] = {}
 
     def clone(self) -> SshRunner:
         """Return a runner for the same hosts that shares no connection with this one."""
@@ -134,8 +136,13 @@ class SshRunner:
         assert jump is not None
         return self._jumps[jump].forward(address, port, timeout_s)
 
+    def _links_of_thread(self) -> Mapping[str, SharedSshConnection]:
+        if not (group := connection_group()):
+            return self._links
+        return (self._groups.get(group) or self._groups.setdefault(group, self.clone()))._links
+
     def _link_for(self, host: str) -> SharedSshConnection:
-        link = self._links.get(host)
+        link = self._links_of_thread().get(host)
         if host in self._closed:
             refused = Unreachable(f"{host}: {WITHOUT_SSH}")
             refused.because = ssh_none_cause(host)
@@ -179,13 +186,15 @@ class SshRunner:
 
     def forget(self, host: str) -> None:
         """Drop the connection to a host; commands still running on it end as ``Unreachable``."""
-        if host in self._links:
-            self._links[host].close_in_background()
+        if link := self._links_of_thread().get(host):
+            link.close_in_background()
 
     def close(self) -> None:
         """Drop all connections."""
         for link in (*self._links.values(), *self._jumps.values()):
             link.close_in_background()
+        for runner in [*self._groups.values()]:
+            runner.close()
 
 
 def _skip_to_start(channel: Channel) -> bool:

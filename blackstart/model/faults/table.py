@@ -46,6 +46,7 @@ class FaultKind:
         steps: Further classes of changes and undo actions that a journal may contain.
         reboots: The machines that the fault takes down boot again.
         boots_before_block: The fault is confirmed by a new boot, so a scenario's block follows it.
+        may_lose_data: It is a crash or a loss of power, so unflushed writes are at risk.
         takes_all_down: Every machine of the site goes down, and each must consent.
         kills: On a node, the kernel's OOM killer ends a guest, a service or a container.
         beside: The fault breaks nothing; it restores backups beside the running site.
@@ -77,6 +78,7 @@ class FaultKind:
     stays_off: bool = False
     stops_guest: bool = False
     boots_before_block: bool = field(default=False, kw_only=True)
+    may_lose_data: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -98,6 +100,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE,
         needs="power-control",
         reboots=True,
+        may_lose_data=True,
         boots_before_block=True,
         reverted_by="blackstart.drills.faults.reboot:power_cut",
         parameters=(POWER_DURATION,),
@@ -105,6 +108,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     "hard-reset": FaultKind(
         _NODE,
         reboots=True,
+        may_lose_data=True,
         boots_before_block=True,
         reverted_by="blackstart.drills.faults.hard_reset:hard_reset",
     ),
@@ -112,6 +116,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE,
         needs="power-control",
         reboots=True,
+        may_lose_data=True,
         boots_before_block=True,
         takes_all_down=True,
         reverted_by="blackstart.drills.faults.cold_start:cold_start",
@@ -121,6 +126,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE,
         needs="out-of-band",
         reboots=True,
+        may_lose_data=True,
         stays_off=True,
         fencing="orderly",
         reverted_by="blackstart.drills.faults.ups_shutdown:ups_shutdown",
@@ -129,6 +135,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE,
         needs="out-of-band",
         reboots=True,
+        may_lose_data=True,
         takes_all_down=True,
         reverted_by="blackstart.drills.faults.power_history:PowerSequenceFault",
     ),
@@ -212,7 +219,10 @@ SHIPPED: Mapping[str, FaultKind] = {
         _NODE, module="blackstart.drills.faults.clock", parameters=(DURATION, CLOCK_STEP)
     ),
     "service-kill": FaultKind(
-        _HOST, module="blackstart.drills.faults.service_kill", parameters=(UNITS,)
+        _HOST,
+        module="blackstart.drills.faults.service_kill",
+        may_lose_data=True,
+        parameters=(UNITS,),
     ),
     "cpu-load": FaultKind(
         _HOST, module="blackstart.drills.faults.cpu_load", parameters=(LOAD_DURATION,)

@@ -19,6 +19,8 @@ class VerdictCategory(StrEnum):
     CLUSTERS = "clusters"
     OTHER = "other"
     MONITORS = "monitors"
+    DATA = "data"
+    REQUESTS = "requests"
 
 
 TITLES = {
@@ -30,6 +32,8 @@ TITLES = {
     VerdictCategory.CLUSTERS: "clusters recover",
     VerdictCategory.OTHER: "other services",
     VerdictCategory.MONITORS: "monitors agree",
+    VerdictCategory.DATA: "data survives",
+    VerdictCategory.REQUESTS: "requests succeed",
 }
 ROW_INVARIANTS = {
     "guests-boot": VerdictCategory.GUESTS,

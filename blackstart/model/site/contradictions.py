@@ -175,7 +175,9 @@ def _check_ssh_none_conflicts(document: Document) -> Iterator[InventoryProblem]:
             what = f"'{name}' has `may_break` but `ssh: none`, so {_NO_UNDO}"
             remedy = "declare `ssh:` for the node, or remove `may_break`"
             yield InventoryProblem(("nodes", name, "may_break"), what, remedy)
-    places: list[Path] = [("mounts", name) for name, _ in entries(document, "mounts")]
+    places: list[Path] = [
+        (key, name) for key in ("mounts", "canaries") for name, _ in entries(document, key)
+    ]
     for place in (*places, ("backups", "etc_pve"), ("ups",)):
         host = text(section(document, *map(str, place)), "host")
         if host in closed:

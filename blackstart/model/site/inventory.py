@@ -27,6 +27,7 @@ from blackstart.model.hypervisors.guest_tools import Api, DomainId, Kind, Vmid
 from blackstart.model.hypervisors.incus_guests import InstanceId
 from blackstart.model.hypervisors.libvirt_guests import LibvirtUri
 from blackstart.model.network.site_network import NOTHING_OBSERVED, SiteNetwork
+from blackstart.model.site.canaries import Canary
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.consent_entry import Consent as Consent  # noqa: PLC0414 - public here
 from blackstart.model.site.custom_restores import OwnRestore
@@ -637,6 +638,8 @@ class Inventory(InventorySection):
     """The TLS endpoints whose certificates are tied to an IP address."""
     mounts: dict[Label, NfsMount] = {}
     """The NFS and SMB mounts to probe."""
+    canaries: dict[Label, Canary] = {}
+    """The directories in which drills measure lost writes."""
     maas: Maas | None = None
     """Access to the MAAS API."""
     dhcp: dict[Label, DhcpServer] = {}

@@ -283,11 +283,11 @@ def _check_mount_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
 
 
 def _check_ssh_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
-    """Report backups, restores and a UPS whose host is not a node or a guest with ssh."""
+    """Report backups, restores, canaries and a UPS whose host is not a node or a guest with ssh."""
     nodes = set(section(document, "nodes"))
     guests = {name for name, body in entries(document, "guests") if body.get("ssh") is True}
-    restores = (("restores", name) for name in section(document, "restores"))
-    for place in (("backups", "etc_pve"), ("ups",), *restores):
+    named = ((key, name) for key in ("restores", "canaries") for name in section(document, key))
+    for place in (("backups", "etc_pve"), ("ups",), *named):
         host = text(section(document, *place), "host")
         if host is not None and host not in nodes | guests:
             what = f"'{host}' is neither a node nor a guest with `ssh: true`"

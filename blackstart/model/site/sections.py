@@ -119,7 +119,8 @@ def _validate_domain(text: str) -> str:
     return plain if _HOSTNAME.fullmatch(plain) else _validate_fqdn(text)
 
 
-def _validate_label(text: str) -> str:
+def validate_label(text: str) -> str:
+    """Validate the name of an entry. Raises ``ValueError``."""
     if not _LABEL.fullmatch(text):
         raise ValueError(
             f"{text!r} is not a valid name; use letters, digits, dots, hyphens, underscores"
@@ -229,7 +230,7 @@ AddressV4 = Annotated[IPv4Address, AfterValidator(_require_ipv4_host_address)]
 Hostname = Annotated[str, AfterValidator(hostname)]
 Fqdn = Annotated[str, AfterValidator(_validate_fqdn)]
 Domain = Annotated[str, AfterValidator(_validate_domain)]
-Label = Annotated[str, AfterValidator(_validate_label)]
+Label = Annotated[str, AfterValidator(validate_label)]
 Endpoint = Annotated[str, AfterValidator(endpoint)]
 Interface = Annotated[str, AfterValidator(_validate_interface_name)]
 Fingerprint = Annotated[str, AfterValidator(fingerprint)]

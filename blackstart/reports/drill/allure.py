@@ -24,7 +24,7 @@ from typing import Any
 from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program, overview
 from blackstart.reports.drill.allure_history import save_report, stage_history
-from blackstart.reports.drill.allure_input import stage_recovery_times, stage_results
+from blackstart.reports.drill.allure_input import stage_metrics, stage_results
 from blackstart.reports.drill.allure_program import (
     ALLURE_VERSION,
     RENDER_TIMEOUT_S,
@@ -241,7 +241,7 @@ def _generate_allure(
     for directory in (staged, results) if found.results else (staged,):
         write_metadata(directory, summaries, versions())
     stage_history(found, latest, reports, history)
-    metrics = {"performance": stage_recovery_times(latest, staged)}
+    metrics = {"performance": stage_metrics(latest, staged)}
     config.write_text(json.dumps(_allure_configuration(history, single_file) | metrics))
     options = ["--config", str(config), "--output", str(out), "--cwd", str(aside)]
     allure_program.run([*launcher, "generate", *options, str(staged)], RENDER_TIMEOUT_S, cwd=aside)

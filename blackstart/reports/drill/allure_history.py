@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from allure_commons.model2 import Status
 from allure_commons.utils import md5
@@ -25,6 +25,7 @@ from blackstart.runtime.permissions import write_private
 MAX_RUNS = 30
 """How many runs of a scenario are in Allure's history; the overview lists all."""
 MAX_REPORTS = 100
+RECOVERY = "recovery"
 _Point = dict[str, Any]
 
 
@@ -88,8 +89,26 @@ def _point_of_drill(key: str, name: str, attempt: DrillHistoryEntry, duration_s:
         "name": attempt.drill,
         "timestamp": start,
         "testResults": {key: test},
-        "metrics": {} if attempt.recovery_s is None else {key: attempt.recovery_s},
+        "metrics": {metric.key: metric.value for metric in metrics_of(key, attempt)},
     }
+
+
+class AllureMetric(NamedTuple):
+    """A figure of one drill; ``workload`` is empty for its recovery time."""
+
+    key: str
+    group: str
+    value: float
+    workload: str = ""
+
+
+def metrics_of(key: str, attempt: DrillHistoryEntry) -> Iterator[AllureMetric]:
+    """Yield a drill's recovery time, and each workload's lost writes or failed requests."""
+    if attempt.recovery_s is not None:
+        yield AllureMetric(key, RECOVERY, attempt.recovery_s)
+    for workload in attempt.workloads:
+        if workload.harm is not None:
+            yield AllureMetric(f"{key}.{md5(workload.name)}", *workload.harm, workload.name)
 
 
 def _read_points(file: Path) -> Iterator[_Point]:

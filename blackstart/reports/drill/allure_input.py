@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.reports.drill.allure_history import history_id
+from blackstart.reports.drill.allure_history import RECOVERY, history_id, metrics_of
 from blackstart.reports.drill.allure_results import (
     FAILED_ROWS,
     STATUS,
@@ -84,16 +84,17 @@ def _annotate(result: dict[str, Any], drill: ReportedDrill, latest: LatestDrillR
             details["message"] = f"{FAILED_ROWS}{', '.join(titles)}\n{details['message']}"
 
 
-def stage_recovery_times(latest: Mapping[str, LatestDrillResult], staged: Path) -> dict[str, Any]:
-    """Write each scenario's recovery time as an Allure metric, and return their configuration."""
+def stage_metrics(latest: Mapping[str, LatestDrillResult], staged: Path) -> dict[str, Any]:
+    """Write each scenario's figures as Allure metrics, and return their configuration."""
     samples, metrics = [], {}
-    for key, (line, result) in latest.items():
-        if result.recovery_s is not None:
-            at = round(result.started.timestamp() * 1000)
-            samples.append(
-                {"id": key, "key": key, "value": result.recovery_s, "start": at, "stop": at}
-            )
-            title = drill_title(line.scenario, line.targets)
-            metrics[key] = {"title": title, "unit": "s", "better": "lower", "group": "recovery"}
+    groups = {RECOVERY: {"title": "Recovery time"}}
+    for result_key, (line, result) in latest.items():
+        at = round(result.started.timestamp() * 1000)
+        for key, group, value, workload in metrics_of(result_key, result):
+            samples.append({"id": key, "key": key, "value": value, "start": at, "stop": at})
+            title = ": ".join(filter(None, (drill_title(line.scenario, line.targets), workload)))
+            unit = "" if workload else "s"
+            metrics[key] = {"title": title, "unit": unit, "better": "lower", "group": group}
+            groups.setdefault(group, {"title": group.capitalize()})
     (staged / "recovery-perf.json").write_text(json.dumps(samples), "utf-8")
-    return {"groups": {"recovery": {"title": "Recovery time"}}, "metrics": metrics}
+    return {"groups": groups, "metrics": metrics}

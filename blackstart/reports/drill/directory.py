@@ -21,6 +21,7 @@ from blackstart.drills.safety.journal import (
     site_kind_in,
 )
 from blackstart.drills.safety.journal_append import TOLD
+from blackstart.drills.safety.open_canaries import RECOVERED
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.outages.samples import ProbeSeries
@@ -72,7 +73,7 @@ class RecordedDrill:
         for index, entry in enumerate(entries):
             if entry.step == JUDGED:
                 return entries[: index + 1]
-            if entry.step in (PUT_BACK, TOLD, multi_drill.STEP):
+            if entry.step in (PUT_BACK, RECOVERED, TOLD, multi_drill.STEP):
                 return entries[:index]
         return entries
 

@@ -20,6 +20,7 @@ from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.findings.drill_runs import finding_ids
 
 MOST = 5
@@ -84,7 +85,9 @@ def describe_recovered(summary: DrillSummary) -> str:
 def describe_late_block(summary: DrillSummary) -> str:
     """Say that the user's code in the block missed a reboot's outage, or return ``""``."""
     machines = ", ".join(summary.block_after_boot)
-    return machines and f"ran after the boot of {machines}, so its code did not see the outage"
+    advice = "" if summary.workloads else "; a workload (drill.requests) does"
+    text = f"ran after the boot of {machines}, so its code did not see the outage{advice}"
+    return machines and text
 
 
 def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
@@ -93,6 +96,8 @@ def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
         yield f"This test has one result for {summary.several}."
     if late_block := describe_late_block(summary):
         yield f"The scenario's block {late_block}."
+    if unmeasured := describe_unmeasured_loss(summary):
+        yield f"{unmeasured[0].upper()}{unmeasured[1:]}."
 
 
 def warnings_of(summary: DrillSummary) -> Iterator[str]:
@@ -145,7 +150,9 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:
         took_s = None if summary.twin else recovery_s(recorded, summary)
-        return "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
+        text = "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
+        permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
+        return "; ".join((text, *permitted))
     gone = unrecovered_subjects(summary)
     under = {subject.name: subject.under for subject in recorded.subjects}
     roots = sorted(name for name in gone if not _runs_on_failed_host(name, gone, under))

@@ -201,6 +201,8 @@ def _add_past_runs(section: Element, line: ScenarioHistory, *, with_times: bool)
     if with_times:
         paragraph(section, f"{trend.describe_trend(line)}.", "fail" if line.slower else "")
         trend.add_chart(section, line)
+        for text in trend.describe_workload_trends(line):
+            paragraph(section, f"{text}.")
     runs.add_runs(section, line)
 
 

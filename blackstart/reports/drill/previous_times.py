@@ -18,6 +18,7 @@ from blackstart.errors import JournalError
 from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import MEASURED
+from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Observed, Record
@@ -209,12 +210,16 @@ def _outages_by_subject(
 ) -> tuple[dict[str, MeasuredOutage], tuple[str, ...]]:
     """Return each subject's outage across all of its probes, and the subjects that stayed up.
 
-    A subject with an unreliable probe is in neither.
+    A subject with an unreliable probe is in neither, nor is a workload, which no forecast has.
     """
     judged = (it.began_at for it in summary.phases if it.phase == "judge")
     until = next(judged, summary.began_at + summary.duration_s)
     distrusted = {probe.subject for probe in summary.probes if probe.distrusted is not None}
-    trusted = [probe for probe in summary.probes if probe.subject not in distrusted]
+    trusted = [
+        probe
+        for probe in summary.probes
+        if probe.subject not in distrusted and not probe.subject.startswith(WORKLOAD)
+    ]
     seen: dict[str, MeasuredOutage] = {}
     for probe in trusted:
         if one := _probe_outage(probe, injected_at, until):

@@ -17,10 +17,12 @@ from blackstart.model.results.questions import (
     repeats_comparison,
 )
 from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.drill.workloads import workload_rows
 from blackstart.reports.questions import (
     FailedReportItem,
     RecoveredReportItem,
@@ -80,7 +82,7 @@ def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[Verdi
     if summary.monitors is not None:
         measured.add_monitors(summary.monitors)
     measured.add_gaps(sum(len(host.uncompared) for host in hosts if host.coverage is not None))
-    return measured.rows()
+    return (*measured.rows(), *workload_rows(summary.workloads))
 
 
 def _suffix(summary: DrillSummary, host: str) -> str:
@@ -193,7 +195,7 @@ def _question_of(probe: ProbeOutcome) -> VerdictCategory:
 
 def _return_of(probe: ProbeOutcome, back_s: float) -> Iterator[RecoveredReportItem]:
     question, outage = _question_of(probe), probe.outage
-    if outage is None or probe.distrusted is not None:
+    if outage is None or probe.distrusted is not None or probe.subject.startswith(WORKLOAD):
         return
     kind, _, name = probe.subject.partition("/")
     away_s = None

@@ -35,12 +35,13 @@ from blackstart.model.outages import service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.repairs.stored import migrate_fixes
-from blackstart.model.results import host_comparison, monitor_results, multi_drill
+from blackstart.model.results import host_comparison, monitor_results, multi_drill, workloads
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.multi_drill import MultiDrillResult
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import DEFERRED
@@ -139,6 +140,7 @@ class DrillSummary(SummaryRecord):
         fault_duration_s: The measured time from the injection to the undo, or without power.
         memory: What a fault that filled memory did to its host and to the response times.
         monitors: What the owner's monitoring showed, and whether it raised an alert.
+        workloads: The lost writes and failed requests of each workload and canary.
     """
 
     id: str
@@ -188,6 +190,7 @@ class DrillSummary(SummaryRecord):
     user_code: bool = Field(default=False, exclude_if=not_)
     custom_invariants: tuple[str, ...] = Field(default=(), exclude_if=not_)
     block_after_boot: tuple[str, ...] = Field(default=(), exclude_if=not_)
+    workloads: tuple[WorkloadResult, ...] = Field(default=(), exclude_if=not_)
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")
@@ -327,6 +330,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         user_code=begin.data.get("user_code", False),
         custom_invariants=tuple(name for entry in custom for name in entry.data["names"]),
         block_after_boot=recorded.first_entry_data(BLOCK_AFTER_BOOT).get("targets", ()),
+        workloads=recorded.first_entry_data(workloads.STEP).get("workloads", ()),
         site=recorded.site,
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],

@@ -43,6 +43,7 @@ from blackstart.reports.drill.key_points import (
 )
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, stored_summary
+from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
@@ -223,6 +224,8 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=names_victim)
     if late_block := describe_late_block(summary):
         yield LabelledOutputLine("block", late_block, brief=True)
+    if unmeasured := describe_unmeasured_loss(summary):
+        yield LabelledOutputLine("data", unmeasured, brief=True)
     if summary.memory is not None:
         yield LabelledOutputLine("memory", summary.memory.describe_memory(), brief=True)
         yield LabelledOutputLine("probes", summary.memory.describe_requests(), brief=True)

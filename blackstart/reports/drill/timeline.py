@@ -16,6 +16,7 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import Patch
 
 from blackstart.model.outages.samples import certain_downtime_periods, longest_silence_s
+from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import TIMELINE, RecordedDrill
 from blackstart.reports.drill.recovery_times import ProbeOutcome
@@ -65,6 +66,7 @@ def figure_of(
     outcomes = {outcome.probe: outcome for outcome in summary.probes}
     for index, row in enumerate(rows):
         _draw_probe_row(axes, index, row, outcomes[row.series.probe], zero)
+        _draw_lost_writes(axes, index, row, summary, zero)
     for index, service in enumerate(services, len(rows)):
         _draw_service_row(axes, index, service, with_host=len(summary.services) > 1)
     _draw_row_labels(axes, rows, summary)
@@ -126,6 +128,27 @@ def _draw_probe_row(
         axes.barh(index, width, left=began - zero, height=BAR, color=style.DOWN, zorder=3)
     colour = style.INK if outcome.outage or outcome.distrusted else style.FAINT
     _draw_outage_label(axes, index, _format_outage_label(outcome), colour)
+
+
+def _draw_lost_writes(
+    axes: Axes, index: int, row: ProbeTimelineRow, summary: DrillSummary, zero: float
+) -> None:
+    for workload in summary.workloads:
+        data = workload.data
+        if row.series.subject == WORKLOAD + workload.name and data and data.span:
+            oldest, newest = (at - zero for at in data.span)
+            axes.plot([oldest, newest], [index, index], "x-", color=style.INK, zorder=4)
+            axes.annotate(
+                f"{data.lost} lost",
+                (oldest, index),
+                xytext=(-6, 0),
+                textcoords="offset points",
+                ha="right",
+                va="center",
+                fontsize=8,
+                bbox={"facecolor": "white", "edgecolor": "none", "pad": 1},
+                zorder=5,
+            )
 
 
 def _draw_service_row(

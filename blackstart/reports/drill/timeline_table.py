@@ -18,6 +18,8 @@ from blackstart.model.outages.samples import (
     longest_silence_s,
 )
 from blackstart.model.outages.subjects import MAAS_API, ProbeTargetTreeNode
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.workloads import SUBJECT as WORKLOAD
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
@@ -88,6 +90,7 @@ svg.lane line { stroke: var(--ink); vector-effect: non-scaling-stroke }
 svg.lane .up { fill: var(--line) } svg.lane .unasked { fill: var(--paper) }
 svg.lane .maybe { fill: var(--down); opacity: .45 } svg.lane .down { fill: var(--down) }
 svg.lane .wrong { fill: var(--fail) } svg.lane .alert { fill: var(--ink) }
+svg.lane .lost { fill: var(--fail); opacity: .6 }
 p.legend svg.lane { display: inline-block; width: 1.5rem; vertical-align: middle }
 p.legend span { white-space: nowrap; margin-right: 1rem }
 .phases, .ticks { position: relative; height: 1.25rem; color: var(--faint) }
@@ -107,7 +110,16 @@ OUTSIDE = {"guard", "judge"}
 MOST = 12
 """The number of rows that are shown unfolded."""
 BANDS = ("odd", "even")
-HEIGHTS = {"alert": 3, "even": 20, "up": 2, "unasked": 2, "maybe": 6, "down": 12, "wrong": 12}
+HEIGHTS = {
+    "alert": 3,
+    "even": 20,
+    "up": 2,
+    "unasked": 2,
+    "maybe": 6,
+    "down": 12,
+    "wrong": 12,
+    "lost": 16,
+}
 """The height of each kind of bar, so that they differ without colour too."""
 LEGEND = {
     "alert": "time until the alert",
@@ -115,6 +127,7 @@ LEGEND = {
     "down": "down",
     "maybe": "possibly down",
     "wrong": "down, and failed",
+    "lost": "lost writes",
 }
 PHASE_NAMES = {
     "baseline": "before",
@@ -127,6 +140,7 @@ PHASE_NAMES = {
     "judge": "checks",
 }
 PROBE_NAMES = {"icmp": "ping", "dns": "DNS", "dhcp": "DHCP", "http": "HTTP", "tcp": "TCP"}
+MIN_LOSS_BAR_S = 0.5
 LAST_TICK = 0.97
 STEPS_S = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200, 86400)
 TICKS = 5
@@ -193,14 +207,22 @@ def timeline_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillTimeline
     returns = (
         (injected_at or began) + (it.outage.confirmed_s or it.outage.lower_s) for it in services
     )
-    ended = max(began + 1.0, *(span.ended for span in spans), *returns)
-    if services and ended > spans[-1].ended:
+    losses = [*_build_loss_lanes(summary)]
+    began = min([began, *(lane.bars[0].began for lane in losses)])
+    resumed = (
+        probe.recovered_at or began
+        for probe in summary.probes
+        if probe.subject.startswith(WORKLOAD)
+    )
+    ended = max(began + 1.0, *(span.ended for span in spans), *returns, *resumed)
+    if (services or summary.workloads) and ended > spans[-1].ended:
         spans += (TimelineBar("judge", spans[-1].ended, ended),)
     scale = TimelineScale(began, ended, began if injected_at is None else injected_at)
     probes = _build_outage_lanes(recorded, summary)
     compared = [_build_service_lane(service, scale) for service in services]
     # The slowest service precedes the probes, so that many probes cannot fold it away.
-    lanes = sorted([*compared[:1], *probes, *compared[1:]], key=lambda lane: not lane.verdict)
+    lanes = [*losses, *compared[:1], *probes, *compared[1:]]
+    lanes.sort(key=lambda lane: not lane.verdict)
     times = {"alert fired": summary.alerting.fired_s, "message sent": summary.alerting.sent_s}
     alerts = tuple(
         TimelineLane(
@@ -254,6 +276,18 @@ def _build_outage_lanes(recorded: RecordedDrill, summary: DrillSummary) -> list[
         for row in order_timeline_rows(recorded.series, recorded.subjects)
     ]
     return [lane for lane in found if lane.figure]
+
+
+def _build_loss_lanes(summary: DrillSummary) -> Iterator[TimelineLane]:
+    """Yield a row for each workload that lost writes, with a bar over their acknowledgements."""
+    for workload in summary.workloads:
+        if workload.data is not None and workload.data.span is not None:
+            oldest, newest = workload.data.span
+            bar = TimelineBar("lost", oldest, max(newest, oldest + MIN_LOSS_BAR_S))
+            verdict = "fail" if workload.verdict is Verdict.FAIL else ""
+            yield TimelineLane(
+                workload.name, "(data)", (bar,), f"{workload.data.lost} lost", verdict
+            )
 
 
 def _build_service_lane(service: ServiceOutageWithHost, scale: TimelineScale) -> TimelineLane:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from statistics import median
 from xml.etree.ElementTree import Element, SubElement
 
@@ -19,6 +20,7 @@ from blackstart.reports.history.table import slower_recoveries
 from blackstart.ui.web import format_minute
 
 MAX_BARS = 52
+MAX_COUNTS = 12
 MAX_LABELS = 8
 """With more bars than this, there is no room for a time on each."""
 STYLE = """
@@ -61,6 +63,18 @@ def describe_trend(line: ScenarioHistory) -> str:
     return f"{word}: {first} at first, {last} now ({counts})"
 
 
+def describe_workload_trends(line: ScenarioHistory) -> Iterator[str]:
+    """Yield each workload's lost writes or failed requests in the latest runs."""
+    counts: dict[tuple[str, str], list[str]] = {}
+    for attempt in line.attempts:
+        for workload in attempt.workloads:
+            if workload.harm is not None:
+                noun, number = workload.harm
+                counts.setdefault((noun, workload.name), []).append(str(number))
+    for (noun, name), numbers in counts.items():
+        yield f"{noun.capitalize()} of {name}, oldest run first: {', '.join(numbers[-MAX_COUNTS:])}"
+
+
 def add_chart(parent: Element, line: ScenarioHistory) -> None:
     """Add a bar for each comparable recovery time and each failure, linked to its drill."""
     timed = {attempt.drill for attempt in line.comparable_attempts}
@@ -92,6 +106,7 @@ def _add_bar(
     took_s, budget_s = attempt.recovery_s, attempt.applied_budget_s
     label = "failed" if took_s is None else format_duration(took_s)
     title = f"{format_minute(attempt.started)}: {label}, budget {format_duration(budget_s)}"
+    title = "; ".join((title, *map(str, attempt.workloads)))
     link = SubElement(parent, "a", href=page_url(attempt.drill), title=title)
     link.set("data-verdict", attempt.verdict.value)
     height = f"{(budget_s if took_s is None else took_s) / top_s:.1%}"

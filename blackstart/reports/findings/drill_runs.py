@@ -25,6 +25,7 @@ from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.previous_times import fault_took_effect
@@ -191,7 +192,8 @@ def _cause(
         failures[0].name == EngineVerdictReason.NOT_HEALED and summary.marks.reverted_at is not None
     )
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
-    if failures[0].name in summary.custom_invariants:  # its name may mean anything in another test
+    # In another test, the same name may mean anything.
+    if failures[0].name in (*summary.custom_invariants, *WORKLOAD_INVARIANTS):
         update["plan"] = ""
     if failures[0].name == EngineVerdictReason.SCENARIO and (several := summary.several):
         # An assertion may notice what an earlier drill of its test has lost.

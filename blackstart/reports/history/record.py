@@ -20,6 +20,7 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
@@ -175,6 +176,7 @@ class DrillHistoryEntry(Record):
     - ``not_run``: whether its test ended before any fault.
     - ``decided_in``: the drill that stands for its test, if that is another one.
     - ``inherited``: whether its verdict comes from that drill.
+    - ``workloads``: the lost writes and failed requests of each workload.
     """
 
     drill: str
@@ -199,6 +201,7 @@ class DrillHistoryEntry(Record):
     not_run: bool = Field(default=False, exclude_if=not_)
     decided_in: str = Field(default="", exclude_if=not_)
     inherited: bool = Field(default=False, exclude_if=not_)
+    workloads: tuple[WorkloadResult, ...] = Field(default=(), exclude_if=not_)
 
     @property
     def drill_with_cause(self) -> str:
@@ -479,6 +482,7 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
         not_run=bool(summary.not_run),
         decided_in="" if summary.decided_in == summary.id else summary.decided_in,
         inherited=summary.has_inherited_verdict,
+        workloads=() if summary.twin else summary.workloads,
     )
 
 

@@ -12,6 +12,7 @@ from datetime import UTC, date, datetime, time, timedelta
 
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.workloads import FIGURES
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import overdue_findings
@@ -87,6 +88,7 @@ def metrics(
     gauges = [
         *_drill_gauges(site, history.lines),
         *_service_gauges(site, history.lines),
+        *_workload_gauges(site, history.lines),
         *_twin_drill_gauges(site, history.twins),
         PrometheusGauge(
             "blackstart_findings_open",
@@ -215,6 +217,21 @@ def _service_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Pro
             if (seconds := host.recovery_of(outage)) is not None
         ]
     return measure, recovery
+
+
+def _workload_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterable[PrometheusGauge]:
+    gauges = {
+        name: PrometheusGauge(
+            f"blackstart_drill_{name}", f"A workload's {meaning} in the last drill."
+        )
+        for name, meaning in FIGURES.items()
+    }
+    for line in lines:
+        for workload in line.reported_drill.workloads:
+            labels = {**_drill_labels(site, line), "workload": workload.name}
+            for name, value in workload.figures():
+                gauges[name].series.append((labels, value))
+    return gauges.values()
 
 
 def _twin_drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> Iterator[PrometheusGauge]:

@@ -32,7 +32,7 @@ GROUPS = {
     "drivers": "",
     "observe": "clusters hoststate suites monitors probes collect services discover doctor",
     "predict": "graph upgrades forecast power",
-    "drills": "preconditions faults invariants safety engine",
+    "drills": "preconditions faults invariants safety workloads engine",
     "checking": "",
     "reports": "",
     "verify": "verification automation",

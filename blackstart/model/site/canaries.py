@@ -1,0 +1,26 @@
+"""The ``canaries:`` section of the inventory."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from blackstart.model.site.sections import InventorySection, Path
+from blackstart.model.values.durations import duration_range_validator
+
+MAX_DATA_LOSS = "10m"
+"""The longest permitted loss. A drill writes for that long before its fault."""
+
+
+class Canary(InventorySection):
+    """Your consent to write small files below a path, to measure the data that a fault loses.
+
+    It applies to each drill that affects the host or the path's storage.
+    """
+
+    host: str
+    """The node or guest (with ``ssh: true``) that writes the files. It needs Python 3."""
+    path: Path
+    """An existing directory on a share or a local disk. The drill creates a directory in it, writes
+    at most 20 MiB there, and removes that directory."""
+    max_data_loss: Annotated[float, duration_range_validator("0s", MAX_DATA_LOSS)] = 0.0
+    """The last seconds before the fault whose writes may be lost."""
