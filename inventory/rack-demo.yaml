@@ -52,6 +52,7 @@ nodes:
       ca: rack:ca.crt
     may_break:
       nas-stop: {until: 2099-12-31, max_duration: 2m}
+      hard-reset: {until: 2099-12-31}
     stand_ins:
       - management controller (Redfish over QEMU)
 
@@ -116,6 +117,11 @@ mounts:
   pve1-vms: {host: pve1, path: /mnt/nas/vms, server: nas1, export: /export/vms, budget: 5m}
   pve1-backups:
     {host: pve1, path: /mnt/nas/backups, server: nas1, export: /export/backups, budget: 5m}
+
+# Each drill of pve1 or nas1 writes a small file a second here, and counts those that are lost.
+canaries:
+  vms: {host: pve1, path: /mnt/nas/vms}
+  backups: {host: pve1, path: /mnt/nas/backups}
 
 backups:
   etc_pve: {host: nas1, path: /export/backups/etc-pve, max_age: 8d}

@@ -13,6 +13,7 @@ REBOOT = "scenarios/test_node_reboot.py::test_node_reboot[pve1]"
 NAS = "scenarios/test_nas_outage.py::test_nas_stops[nas1]"
 MEMORY = "scenarios/test_memory_pressure.py::test_memory_share_of_a_node[pve1]"
 MAAS = "scenarios/test_maas_restart.py::test_maas_restart[maas]"
+RESET = "scenarios/test_hard_reset.py::test_hard_reset[nas1]"
 DRILLS = (MEMORY, MAAS, NAS, REBOOT)
 """The shortest drill comes first. The reboot comes last, because it outdates most baselines."""
 
@@ -24,7 +25,7 @@ class LatentMisconfiguration:
     Attributes:
         command: Plants the defect on ``host``.
         invariant: The invariant of ``drill`` that must fail.
-        culprit: The guest or unit that this failure must name.
+        culprit: The guest, unit or canary that this failure must name.
     """
 
     description: str
@@ -93,5 +94,13 @@ DEFECTS = {
         drill=MAAS,
         invariant="addresses-stable",
         culprit="docker1",
+    ),
+    "async-export": LatentMisconfiguration(
+        description="the NAS acknowledges writes to its backups share before they are on its disk",
+        host="nas1",
+        command="sed -i '/backups/s/rw,sync/rw,async/' /etc/exports && exportfs -ra && sync",
+        drill=RESET,
+        invariant="data-survives",
+        culprit="backups",
     ),
 }

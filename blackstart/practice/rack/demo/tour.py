@@ -27,7 +27,7 @@ INTRODUCTION = {
     "cluster": "the hypervisor pve1 with the guests maas and docker1, and the NAS nas1",
     "real": "two QEMU machines with Linux and systemd; NFS, ISC dhcpd, BIND, corosync and Docker",
     "stand-ins": "the APIs of Proxmox VE and MAAS, and the BMCs; the guests are systemd containers",
-    "asserts": "after each fault, guests boot, DNS resolves, containers run and addresses stay",
+    "asserts": "guests boot, DNS resolves, containers run, addresses stay, and no write is lost",
 }
 
 
