@@ -16,6 +16,7 @@ from blackstart.model.hosts.access import (
 from blackstart.model.hosts.boot_commands import BootCommand
 from blackstart.model.hosts.boot_files import BootFile, GrubImage
 from blackstart.model.hosts.docker import ContainerStarterUnit, DockerFacts
+from blackstart.model.hosts.durability import UnsafeStorageSetting
 from blackstart.model.hosts.manual_changes import (
     IscsiSession,
     ManuallyStartedProcesses,
@@ -592,3 +593,11 @@ class HostBootFacts(Record):
     """The WireGuard peers that a boot does not restore."""
     directories_wiped_at_boot: Observed[tuple[VolatileDirectory, ...]] = _NOT_RECORDED
     """The directories with files that a boot deletes."""
+    async_exports: Observed[tuple[UnsafeStorageSetting, ...]] = _NOT_RECORDED
+    """The writable NFS exports with the option ``async``."""
+    datasets_without_sync: Observed[tuple[UnsafeStorageSetting, ...]] = _NOT_RECORDED
+    """The writable ZFS datasets and volumes with ``sync=disabled``."""
+    disks_with_unsafe_cache: Observed[tuple[UnsafeStorageSetting, ...]] = _NOT_RECORDED
+    """The writable disks of this host's guests with ``cache=unsafe``."""
+    mounts_without_barriers: Observed[tuple[UnsafeStorageSetting, ...]] = _NOT_RECORDED
+    """The writable mounts without write barriers."""

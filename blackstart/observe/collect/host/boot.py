@@ -30,6 +30,7 @@ from blackstart.observe.collect.host.conditions import CONDITIONS
 from blackstart.observe.collect.host.config_tests import CHECKERS
 from blackstart.observe.collect.host.device_drivers import DEVICE_DRIVERS
 from blackstart.observe.collect.host.docker import DOCKER
+from blackstart.observe.collect.host.durability import DURABILITY
 from blackstart.observe.collect.host.files import files_section
 from blackstart.observe.collect.host.firewall import FIREWALL
 from blackstart.observe.collect.host.ifupdown import IFUPDOWN
@@ -60,7 +61,7 @@ SUBJECTS = (
     *(MACHINE, KERNEL, NETWORK, IFUPDOWN, NETWORKS, STORAGE, MOUNTS, NAMES, UNITS, DOCKER, PODMAN),
     *(BY_HAND, ACTS, UNWRITTEN, CONDITIONS, BOUND, MODULES),
     *(DEVICE_DRIVERS, SELINUX, UPS, UPGRADES, REMOTE_UNLOCK),
-    *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL, WIREGUARD, VOLATILE_FILES),
+    *(CHECKERS, SERVICES, SSH_LOGIN, FIREWALL, WIREGUARD, VOLATILE_FILES, DURABILITY),
     BOOT_FILES,
 )
 SECTIONS = with_access_checks(

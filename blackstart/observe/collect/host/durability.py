@@ -9,6 +9,7 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -23,7 +24,7 @@ from blackstart.linux.mounts import option_values, unescape
 from blackstart.model.hosts.durability import UnsafeStorageSetting
 from blackstart.model.hosts.storage import MountedFilesystem
 from blackstart.model.hypervisors.incus_guests import MAY_ASK, IncusInstance, is_true
-from blackstart.model.values.observed import Observed
+from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.mounts import MOUNTED, read_mounted
 from blackstart.observe.collect.host.storage import ETAB
 from blackstart.observe.collect.host.subject import (
@@ -192,9 +193,9 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     mounts = reader.fact(MOUNTED.name, lambda lines: tuple(read_mounted(lines)))
     return {
         "async_exports": reader.fact_from_file(ETAB, parse_async_exports),
-        "datasets_without_sync": reader.fact(
-            "zfs_sync", lambda lines: parse_unsynced_datasets(lines, mounts.value or ())
-        ),
+        "datasets_without_sync": propagate_unknown(mounts)
+        if mounts.value is None
+        else reader.fact("zfs_sync", partial(parse_unsynced_datasets, mounts=mounts.value)),
         "disks_with_unsafe_cache": reader.fact("disk_caches", parse_unsafe_disks),
         "mounts_without_barriers": derive_fact(mounts, find_mounts_without_barriers),
     }

@@ -31,5 +31,6 @@ instances=$(incus --force-local query '/1.0/instances?recursion=1&all-projects=t
 case $instances in *'"unsafe"'*) ;; *) exit 0 ;; esac
 # Incus prints one value on each line. The brackets are kept, so that the result is still JSON.
 echo 'incus:'
-printf '%s\n' "$instances" | sed -nE \
-    '/[[{]$|^\s*[]}],?$|^\s*"(name|project|type|path|source|readonly|io\.cache)": /s/^\s*/incus:/p'
+printf '%s\n' "$instances" |
+    grep -E '[[{]$|^\s*[]}],?$|^\s*"(name|project|path|source|readonly|io\.cache)": ' |
+    while read -r line; do printf 'incus:%s\n' "$line"; done
