@@ -10,6 +10,7 @@ from posixpath import basename
 from typing import Any
 
 from blackstart.drivers.sections import HIDDEN, ShellScriptFile, builtin_section, shell_section
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.mounts import parse_mounts, unescape
 from blackstart.model.hosts.boot import Bound, Content, CrypttabLine, FstabLine
 from blackstart.model.hosts.fstab import COMES_AND_GOES
@@ -286,7 +287,7 @@ MOUNTS = HostFactTopic(
         shell_section(
             "content",
             READ_S + 3,
-            for_each_mount_script("content"),
+            for_each_mount_script("content", CANARY=CANARY_PREFIX),
             source="/proc/self/mounts, listing each mount with a timeout",
         ),
     ),

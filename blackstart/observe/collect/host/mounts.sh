@@ -130,10 +130,11 @@ wait
 # Runs for each mount. %f would transfer the names of users' files; one dot is enough.
 case $fstype in
 @LOCAL@) found=$(timeout -k 1 @SECONDS@ find "$path" -mindepth 1 -maxdepth 1 \
-    ! -name lost+found -printf . -quit) || { [ -d "$path" ] && [ ! -r "$path" ] &&
+    ! -name lost+found ! -name '@CANARY@*' -printf . -quit) || { [ -d "$path" ] && [ ! -r "$path" ] &&
     found=closed; } ;;
 *) found=$(timeout -k 1 @SECONDS@ sh -c 'stat -f -- "$1" >/dev/null &&
-    exec find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found -printf . -quit' sh "$path" 2>&1) &&
+    exec find "$1" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name "@CANARY@*" \
+    -printf . -quit' sh "$path" 2>&1) &&
     found=${found:+.} || { [ "${found%denied}" != "$found" ] && found=closed; } ;;
 esac 2>/dev/null && said=${found:-nothing} || said=lost
 printf '%s %s\n' "$said" "$target"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.collect.host.subject import HostFactTopic, Lines
 
@@ -34,7 +35,7 @@ VOLATILE_FILES = HostFactTopic(
         shell_section(
             "volatile_files",
             8,
-            ShellScriptFile(__file__)("volatile_files"),
+            ShellScriptFile(__file__)("volatile_files", CANARY=CANARY_PREFIX),
             source="find in /tmp, /run and each tmpfs",
         ),
     ),

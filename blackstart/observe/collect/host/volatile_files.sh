@@ -19,8 +19,8 @@ read -r uptime rest </proc/uptime
 echo "clock $(date +%s.%N) $uptime"
 for top; do
     find "$top" -xdev -maxdepth 6 \( -name systemd -o -name udev -o -name 'docker*' -o -name 'container*' \
-        -o -name 'qb-*' -o -name 'blackstart*' -o -name log -o -name '*cache*' \) -prune -o \
-        -type f -size +0 ! -name '*.pid' -printf 'file %C@ %h\n' 2>/dev/null | head -n 20000
+        -o -name 'qb-*' -o -name 'blackstart*' -o -name '@CANARY@*' -o -name log -o -name '*cache*' \) \
+        -prune -o -type f -size +0 ! -name '*.pid' -printf 'file %C@ %h\n' 2>/dev/null | head -n 20000
 done | awk '$1 == "file" {
     time = $2; sub(/^file [^ ]+ /, "")
     if (time > newest[$0]) newest[$0] = time

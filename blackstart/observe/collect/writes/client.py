@@ -14,6 +14,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux import databases
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mountinfo
 from blackstart.model.hosts.open_writes import FileOpenForWriting, HostShareWrites, ShareMount
 from blackstart.observe.collect.writes import contents
@@ -109,6 +110,8 @@ def _process_files(
     files = []
     for line in records["file"]:
         mount_id, pid, access, inode, link, path = line.split(" ", 5)
+        if CANARY_PREFIX in path:
+            continue
         unit, program = processes[pid]
         path = path.removesuffix(" (deleted)")
         where = f", {unit}" if unit.endswith(".service") else ""

@@ -18,6 +18,7 @@ from blackstart.drivers.sections import (
     UnexpectedOutputError,
     shell_section,
 )
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.mounts import parse_mountinfo, unescape
 from blackstart.model.hosts.mount_probe import PORTS
 from blackstart.model.hosts.open_writes import (
@@ -63,11 +64,12 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> NasWriteActivity:
     written = None
     if first.written is not None and last.written is not None:
         written = max(last.written - first.written, 0)
+    files = (
+        *_parse_nfs4_opens(outputs.get("nfs4", ()), paths),
+        *parse_smbstatus(outputs.get("samba", ())),
+    )
     return NasWriteActivity(
-        files=(
-            *_parse_nfs4_opens(outputs.get("nfs4", ()), paths),
-            *parse_smbstatus(outputs.get("samba", ())),
-        ),
+        files=tuple(file for file in files if CANARY_PREFIX not in file.path),
         locks=tuple(_nfs_file("", lock, "", paths) for lock in sorted(first.locks & last.locks)),
         traffic=tuple(_traffic_between(first, last)),
         exports=tuple(_parse_exports(outputs.get("exports", ()), first, last)),

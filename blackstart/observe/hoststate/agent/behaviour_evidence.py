@@ -13,6 +13,7 @@ from contextlib import suppress
 from functools import cache
 from itertools import islice
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.resolvers import RESOLV_CONF, parse_servers
 from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.jobs import read_text
@@ -66,6 +67,7 @@ class ProcessFileView:
                 if stat.S_ISDIR(status.st_mode):
                     with os.scandir(self._root + path) as entries:
                         names = [entry.name for entry in islice(entries, MOST_PER_DIRECTORY)]
+                    names = [name for name in names if not name.startswith(CANARY_PREFIX)]
                     waiting.extend(os.path.join(path, name) for name in sorted(names))
 
     def version(self) -> str:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import cache, cached_property
 from itertools import islice
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
@@ -151,7 +152,7 @@ def describe_files(holders: Sequence[ProcessFileDescriptors], excluded: Sequence
                 for mount in _watched_mounts(holder, number):
                     watch = {"kind": "watch", "holder": holder.name, "is_remote": mount.is_remote}
                     files.setdefault(f"{generalise(mount.path)}/", watch)
-            if path[0] != "/" or path in seen or _UNIMPORTANT.match(path):
+            if path[0] != "/" or path in seen or _UNIMPORTANT.match(path) or CANARY_PREFIX in path:
                 continue
             is_terminal = number < 3 and path.startswith("/dev/pts/")
             if is_terminal or any(is_below(path, directory) for directory in excluded):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import takewhile
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, ProcessFileDescriptors
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, read_text, run_jobs
 from blackstart.observe.hoststate.agent.processes import HostProcess
@@ -42,12 +43,18 @@ def read_programs(services: RunningServices) -> Json:
             continue
         is_cron, by_pid = "cron" in unit, {process.pid: process for process in processes}
         for process in processes:
-            if _PLUMBING.fullmatch(process.name):
+            if _PLUMBING.fullmatch(process.name) or _is_canary_writer(process):
                 continue
             lineage = _lineage(process, by_pid)
             if not (_is_scheduled(lineage) if is_cron else _serves_login(lineage)):
                 found[_name_of(process)] = "cron" if is_cron else "a login session"
     return found
+
+
+def _is_canary_writer(process: HostProcess) -> bool:
+    """Return whether a process writes a canary; one that blocks on a mount outlasts its login."""
+    # The directory follows the program's source, beyond the limit of ``arguments``.
+    return CANARY_PREFIX in read_text(f"/proc/{process.pid}/cmdline", 1 << 16)
 
 
 def _lineage(process: HostProcess, by_pid: Mapping[int, HostProcess]) -> list[HostProcess]:

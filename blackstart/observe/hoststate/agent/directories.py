@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.observe.hoststate.agent.accounts import ProcessCredentials, credentials_of
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
@@ -126,6 +127,7 @@ def _named_paths(
     state = f"/var/lib/{re.split('[@.]', first.unit)[0]}"
     for process in distinct[:8]:
         files = [it for it in process.descriptors if it[:1] == "/" and it[-1] != ")"]
+        files = [path for path in files if CANARY_PREFIX not in path]
         lasting = [it for it in files if not _VOLATILE.match(it) or it.endswith((".db", ".sqlite"))]
         for path in sorted({posixpath.dirname(it) for it in lasting}, key=len)[:4]:
             yield f"open files in {path}", path, process.pid

@@ -6,6 +6,7 @@ import os
 from functools import partial
 from itertools import islice
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.observe.hoststate.agent.jobs import READ_HANGS, TIMED_OUT, Job, Json, run_jobs
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -64,6 +65,7 @@ def count_hidden_files(point: str) -> Json:
     try:
         walk = islice(os.walk(f"/proc/self/fd/{view}/{name}"), MAX_DIRECTORIES)
         paths = (os.path.join(directory, file) for directory, _, files in walk for file in files)
-        return {"hidden_files": sum(os.lstat(path).st_size > 0 for path in paths)}
+        sizes = (os.lstat(path).st_size for path in paths if CANARY_PREFIX not in path)
+        return {"hidden_files": sum(size > 0 for size in sizes)}
     finally:
         os.close(view)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import islice
 
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.observe.hoststate.agent.accounts import READ, SEARCH, ProcessCredentials
 from blackstart.observe.hoststate.agent.jobs import Json
 from blackstart.observe.hoststate.agent.sqlite import measure_databases
@@ -58,7 +59,8 @@ def count_files(
             continue
         for entry in entries:
             name = os.path.join(relative, entry.name)
-            if is_excluded(name) or _SCRATCH_FILE.search(entry.name):
+            is_scratch = entry.name.startswith(CANARY_PREFIX) or _SCRATCH_FILE.search(entry.name)
+            if is_scratch or is_excluded(name):
                 continue
             if shallow:
                 counts["files"] += 1
