@@ -42,7 +42,10 @@ def _automounts(survey: HostDiscoveryFacts) -> Iterator[MountedFilesystem]:
     for line in survey.fstab.value or ():
         if is_automount(line):
             fstype = effective_fstype(line)
-            yield MountedFilesystem(source=line.spec, target=line.path, fstype=fstype, options=())
+            options = ("ro",) if "ro" in line.options else ()
+            yield MountedFilesystem(
+                source=line.spec, target=line.path, fstype=fstype, options=options
+            )
     yield from survey.automounts.value or ()
 
 

@@ -13,6 +13,7 @@ from itertools import chain, count
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
+from ruamel.yaml.comments import CommentedMap
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
@@ -162,6 +163,7 @@ def render_service_sections(
     if not found.placed and not maas.names:
         return
     yield from _render_mounts(mounts)
+    yield from _render_canary_proposals(found)
     yield from _render_dns_section(found, nodes, maas, maas_host)
     yield from _render_compose_section(found)
     yield from _render_service_suggestions(found)
@@ -191,6 +193,27 @@ def _render_mounts(mounts: DiscoveredMounts) -> Iterator[str]:
             yield from _render_commented_out({name: dict(body)})
     for why in mounts.left_out:
         yield f"# left out: {one_line(why)}"
+
+
+def _render_canary_proposals(hosts: HostInventoryEntries) -> Iterator[str]:
+    """Yield a canary for each writable network mount, as comments, because it is a consent."""
+    entries: dict[str, CommentedMap] = {}
+    for item in hosts.placed:
+        if item.section == "guests" and "ssh" not in hosts.ssh_override_entry(item.name):
+            continue
+        for mount in network_mounts(item.host.seen):
+            if "ro" not in mount.options and _is_valid_as(_PATH, mount.target):
+                name = f"{item.name}-{to_host_label(posixpath.basename(mount.target), 'mount')}"
+                entry = CommentedMap(host=item.name, path=mount.target)
+                entry.fa.set_flow_style()
+                entries[_unused_label(name, entries)] = entry
+    if entries:
+        yield (
+            "# decide: uncomment a canary to let drills write temporary files there, and measure "
+            "lost data."
+        )
+        yield "# canaries:"
+        yield from _render_commented_out(entries)
 
 
 def _render_dns_section(
