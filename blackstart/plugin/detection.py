@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import re
+import warnings
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -45,7 +47,16 @@ def site_arguments(args: Sequence[str]) -> Iterator[int]:
 def is_blackstart_source(file: Path) -> bool:
     """Return whether a Python file imports blackstart."""
     content = _read(file)
-    return b"blackstart" in content and _USAGE.search(content) is not None
+    if b"blackstart" not in content or _USAGE.search(content) is None:
+        return False
+    try:  # the match may be in a docstring
+        with warnings.catch_warnings(action="ignore"):
+            statements = ast.walk(ast.parse(content))
+        kinds = ast.Import | ast.ImportFrom | ast.Assign | ast.AnnAssign | ast.AugAssign
+        lines = (ast.unparse(node) for node in statements if isinstance(node, kinds))
+        return any(_USAGE.match(line.encode()) for line in lines)
+    except (SyntaxError, ValueError):
+        return True
 
 
 def _test_paths(config: pytest.Config) -> list[Path]:

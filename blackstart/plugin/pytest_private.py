@@ -54,7 +54,7 @@ def matches_keywords(expression: str, keywords: Set[str]) -> bool:
         from _pytest.mark.expression import Expression
 
         return Expression.compile(expression).evaluate(KeywordMatcher(keywords))
-    except (ImportError, AttributeError, TypeError):
+    except Exception:  # pytest itself reports an invalid expression, with a private error class
         return True
 
 

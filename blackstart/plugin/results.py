@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Generator
-from typing import TYPE_CHECKING
+from collections.abc import Generator, Iterator
+from traceback import walk_tb
+from types import CodeType
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -29,6 +31,9 @@ class ScenarioRecordPlugin:
         self._exit_codes = exit_codes
         self._run: ScenarioRun | None = None
         self._unfinished: pytest.Item | None = None
+        self._shared_fixtures: dict[CodeType, str] = {}
+        self._last_user: dict[str, ScenarioRun] = {}
+        """The latest scenario with a drill that has used each fixture."""
         self.namesakes: dict[str, list[pytest.Item]] = defaultdict(list)
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
@@ -57,6 +62,13 @@ class ScenarioRecordPlugin:
             self.run_of(item)
         return (yield)
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[Any]) -> None:
+        """Note a fixture whose teardown may follow a later test."""
+        code = getattr(fixturedef.func, "__code__", None)
+        if fixturedef.scope != "function" and code is not None:
+            self._shared_fixtures[code] = fixturedef.argname
+
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtest_makereport(
         self, call: pytest.CallInfo[None]
@@ -69,7 +81,19 @@ class ScenarioRecordPlugin:
             self._run.add_report(report, call.excinfo.value if call.excinfo else None)
             if report.when == "teardown" and (exit_code := self._run.finish(report)):
                 self._exit_codes.count_failure(exit_code)
+        if report.when == "teardown":
+            self._follow_shared_fixtures(call.excinfo.value if call.excinfo else None)
         return report
+
+    def _follow_shared_fixtures(self, error: BaseException | None) -> None:
+        """Pass a failed teardown to the fixture's last scenario, unless that is the current one."""
+        run = self._run
+        if run is not None and run.result.judged:
+            self._last_user |= dict.fromkeys(run.fixture_names, run)
+        for code, cause in _frames_of(error) if error else ():
+            user = self._last_user.pop(self._shared_fixtures.get(code, ""), None)
+            if user is not None and user is not run:
+                user.add_late_error(cause)
 
     @pytest.hookimpl(wrapper=True, trylast=True)
     def pytest_runtest_protocol(self) -> Generator[None, object, object]:
@@ -90,3 +114,12 @@ class ScenarioRecordPlugin:
         if self._run is not None:
             self._run.stop_recording()
             self._run = None
+
+
+def _frames_of(error: BaseException) -> Iterator[tuple[CodeType, BaseException]]:
+    """Yield each function that an error or its sub-exceptions passed, with that exception."""
+    if isinstance(error, BaseExceptionGroup):
+        for member in error.exceptions:
+            yield from _frames_of(member)
+    else:
+        yield from ((frame.f_code, error) for frame, _ in walk_tb(error.__traceback__))

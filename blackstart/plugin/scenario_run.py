@@ -11,7 +11,7 @@ import allure_commons
 import pytest
 from allure_pytest.utils import allure_labels, allure_links, allure_name, allure_title
 
-from blackstart.drills.engine.scenario_errors import is_user_failure
+from blackstart.drills.engine.scenario_errors import is_from_user_code
 from blackstart.drills.engine.scenario_result import ScenarioResult
 from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.errors import Unproven, UsageError
@@ -26,6 +26,7 @@ from blackstart.reports.drill.allure_live import separate_allure_trend
 from blackstart.reports.drill.allure_recorder import AllureRecorder
 from blackstart.reports.drill.annotations import write_annotations
 from blackstart.reports.drill.summary import write_summary
+from blackstart.reports.findings.update import reread_drills
 from blackstart.reports.history.record import DrillHistoryEntry, read_stored_drill
 from blackstart.runtime.shipped import shipped_module_name
 from blackstart.secrets import register_secrets
@@ -43,6 +44,7 @@ class ScenarioRun:
         self, item: pytest.Item, inventory: Inventory | None, namesakes: Sequence[pytest.Item]
     ) -> None:
         self._item = item
+        self.fixture_names = frozenset(getattr(item, "fixturenames", ()))
         self._inventory = inventory
         self._namesakes = namesakes
         self.result = ScenarioResult(_recovery_s, self._write_interim_summary)
@@ -64,9 +66,10 @@ class ScenarioRun:
         threading.excepthook = self._record_thread_error
 
     def _record_thread_error(self, arguments: threading.ExceptHookArgs) -> None:
-        """Record an assertion that failed in a thread, of which pytest only warns."""
-        if arguments.exc_value is not None and is_user_failure(arguments.exc_value):
-            self.result.record_error(arguments.exc_value)
+        """Record an error that ended a thread of the user's, of which pytest only warns."""
+        error = arguments.exc_value
+        if error is not None and not isinstance(error, SystemExit) and is_from_user_code(error):
+            self.result.record_error(error)
         self._thread_hook(arguments)
 
     def stop_recording(self) -> None:
@@ -100,7 +103,8 @@ class ScenarioRun:
             report.outcome = "failed"
             report.longrepr = self.result.reason
             self._exit_codes.append(verdict.exit_code)
-        if not (self._exit_codes or self.result.judged):  # it was skipped
+        is_recorded = self.result.judged or (self._is_expected_to_fail and self.result.drills)
+        if not (self._exit_codes or is_recorded):  # it was skipped
             return 0
         properties = [*self._junit_properties()]
         self._item.user_properties += properties
@@ -113,6 +117,14 @@ class ScenarioRun:
             return 0
         # An exception in the test's own code proves nothing, but has pytest's exit code 1.
         return min(exit_code, *self._exit_codes)
+
+    def add_late_error(self, error: BaseException) -> None:
+        """Correct the closed result, because the teardown of a shared fixture has failed."""
+        self.result.record_error(error)
+        self.result.close()
+        directories = [pending.log.directory for pending in self.result.drills]
+        if self._inventory is not None and site_kind_of(self._item) is SiteKind.REAL:
+            reread_drills(self._inventory, directories)
 
     def interrupt(self, error: BaseException) -> None:
         """Close the result of a test that will not end."""
@@ -131,7 +143,8 @@ class ScenarioRun:
         if drill is not None and drill.blocks.running_block is not None:  # a fixture holds it
             result.record_error(drill.blocks.running_block.force_exit(interruption))
         self._is_shown = bool(result.judged)
-        if self._exit_codes and not result.drills and self._inventory is not None:
+        has_failed = bool(self._exit_codes) or self._is_expected_to_fail
+        if has_failed and not result.drills and self._inventory is not None:
             error, _ = result.errors[0]
             result.drills += record_not_run(self._item, self._inventory, self._namesakes, error)
             self._is_shown = bool(result.drills) and len(result.errors) == 1

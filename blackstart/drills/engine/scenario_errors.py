@@ -35,9 +35,9 @@ def is_failure(error: BaseException) -> bool:
     return isinstance(error, AssertionError | Found)
 
 
-def is_user_failure(error: BaseException) -> bool:
-    """Return whether an assertion failed in the user's code, and not only within a library."""
-    return is_failure(error) and not isinstance(error, DrillFailed) and bool(_user_locations(error))
+def is_from_user_code(error: BaseException) -> bool:
+    """Return whether an error passed through the user's code, and not only through libraries."""
+    return not isinstance(error, DrillFailed) and bool(_user_locations(error))
 
 
 def _replaced_failure(error: BaseException) -> BaseException | None:
@@ -45,7 +45,9 @@ def _replaced_failure(error: BaseException) -> BaseException | None:
     if not isinstance(error, Exception) or isinstance(error, AssertionError | Unproven):
         return None
     earlier = error.__cause__ or error.__context__
-    return earlier if earlier and earlier is not error and is_user_failure(earlier) else None
+    if earlier is None or earlier is error:
+        return None
+    return earlier if is_failure(earlier) and is_from_user_code(earlier) else None
 
 
 def is_interruption(error: BaseException) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -57,8 +58,11 @@ class ScenarioId(Record):
 
 def select_scenario(scenario: str, test: str) -> list[str]:
     """Return the arguments of ``blackstart drill`` that run a scenario again, given its node ID."""
-    if Path(test.partition("::")[0]).is_file():
-        return [test]
+    file, separator, function = test.partition("::")
+    # A node ID is relative to the project, which may be above the working directory.
+    for depth in range(len(Path.cwd().parents)) if file else ():
+        if (path := Path(*[".."] * depth, file)).is_file():
+            return [os.path.relpath(path) + separator + function]
     # A shipped scenario has no file in the user's directory, so it is selected by name.
     return [scenario] if "::" in scenario.partition("[")[0] else ["-k", scenario]
 

@@ -512,6 +512,8 @@ def group_by_scenario(
         keys = [key for key in grouped if key[0] == name] if drill.attempt.not_run else []
         for key in keys or [(name, drill.fault, drill.targets)]:
             grouped.setdefault(key, []).append(_attempt_on(drill, nodes))
+    for key, attempt in _unreached_targets(named):
+        grouped[key] = sorted([*grouped[key], attempt], key=lambda entry: entry.started)
     for (scenario, fault, targets), own in sorted(grouped.items()):
         decided = [item for item in own if item.verdict is not Verdict.UNPROVEN]
         yield ScenarioHistory(
@@ -522,6 +524,38 @@ def group_by_scenario(
             slower=_find_slower(decided),
             flaky=has_flaky_pass(decided[-RECENT:]),
         )
+
+
+def _unreached_targets(
+    named: Iterable[tuple[str, StoredDrill]],
+) -> Iterator[tuple[tuple[str, str, tuple[str, ...]], DrillHistoryEntry]]:
+    """Yield an entry for each target that a test with several drills ended before reaching."""
+    tests: dict[tuple[str, str], list[StoredDrill]] = {}
+    for name, drill in named:
+        if not drill.attempt.not_run:
+            deciding = drill.attempt.decided_in or drill.attempt.drill
+            tests.setdefault((name, deciding), []).append(drill)
+    earlier: dict[str, set[tuple[str, tuple[str, ...]]]] = {}
+    for (name, _), drills in tests.items():
+        reached = {(drill.fault, drill.targets) for drill in drills}
+        last = drills[-1].attempt
+        expected = earlier.get(name, set())
+        has_passed = any(drill.attempt.verdict is Verdict.PASS for drill in drills)
+        if has_passed or not reached < expected:
+            earlier[name] = reached
+            continue
+        entry = DrillHistoryEntry(
+            drill=last.drill,
+            started=last.started,
+            verdict=Verdict.UNPROVEN,
+            reason=f"not run, because the test ended earlier: {last.reason}",
+            recovery_s=None,
+            back_s={},
+            budget_s=last.budget_s,
+            not_run=True,
+            refused=last.refused,
+        )
+        yield from (((name, *key), entry) for key in expected - reached)
 
 
 def _with_current_names(drills: Sequence[StoredDrill]) -> Iterator[tuple[str, StoredDrill]]:

@@ -130,3 +130,9 @@ def test_inventory_goes_to_the_plugin_that_can_read_it(pytester, monkeypatch, pl
     pytester.syspathinsert()
     monkeypatch.setenv("PYTEST_PLUGINS", plugins)
     assert pytester.runpytest_inprocess("--disable-plugin-autoload", "--inventory", file).ret == 0
+
+
+def test_import_in_a_docstring_does_not_activate_the_plugin(pytester):
+    test = '"""An example:\n\nfrom blackstart import reboot\n"""\ndef test_a(): pass'
+    pytester.makepyfile(conftest=OPTIONS, test_a=test)
+    assert_unaffected(pytester, "--engine", "b")

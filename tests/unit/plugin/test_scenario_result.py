@@ -73,6 +73,16 @@ def test_fail_in_a_thread(drill):
         thread.start()
         thread.join()
 
+def test_unproven_after_an_error_in_a_thread(drill):
+    with outage(drill):
+        thread = threading.Thread(target=lambda: 1 / 0)
+        thread.start()
+        thread.join()
+
+@pytest.mark.xfail
+def test_unproven_as_expected(drill):
+    assert False, "the shop is empty"
+
 @pytest.mark.parametrize("text", ["long" * 80])
 def test_pass_in_another_directory(drill, monkeypatch, text):
     monkeypatch.chdir("/proc")
@@ -222,6 +232,46 @@ def test_assertion_after_several_drills_concerns_all_of_their_targets(project):
     project.run()
     (finding,) = project.findings.open_findings
     assert sorted(finding.results[0].touches) == ["a1", "a2"]
+
+
+def test_target_that_a_failed_test_did_not_reach_is_not_run(project):
+    project.write(ROLLING + "        assert not os.environ.get('BROKEN')")
+    verdicts = []
+    for broken in ("", "yes", "yes", ""):
+        project.run(BROKEN=broken)
+        verdicts.append([line.reported_drill.verdict for line in project.history.lines])
+    assert verdicts == [["pass", "pass"], *[["fail", "unproven"]] * 2, ["pass", "pass"]]
+
+
+def test_shared_fixture_fails_its_last_scenario_although_a_skipped_test_follows(project):
+    project.write("""
+        @pytest.fixture(scope="module")
+        def ledger():
+            yield
+            assert False, "orders were lost"
+
+        def test_first(drill, ledger):
+            with outage(drill):
+                pass
+
+        @pytest.mark.skip
+        def test_skipped(drill, ledger):
+            pass
+    """)
+    run = project.run()
+    assert (run.exit_code, run.summaries[0].verdict) == (1, "fail")
+    assert run.headlines[-1].startswith("FAIL")
+    assert verify_pack(run.pack()).chain[0].verdict == "fail"
+    assert "passed" not in {result["status"] for result in project.allure_input()[0]}
+    assert "orders were lost" in project.findings.open_findings[0].problem
+    project.run()  # its early pass must not leave the finding closed
+    assert len(project.findings.open_findings) == 1
+
+
+def test_retest_command_works_in_a_subdirectory(project):
+    project.write(ROLLING + "    assert False")
+    (project.directory / "pytest.ini").touch()
+    assert "drill test_shop.py::test_rolling " in project.run(cwd="scenarios").output
 
 
 def test_pass_on_another_target_closes_no_finding(project):
