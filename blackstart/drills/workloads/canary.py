@@ -136,12 +136,12 @@ class CanaryClient:
 
 def _receive(channel: Channel) -> str:
     """Return the next response, skipping heartbeats and whatever a login script prints."""
-    lines = channel.makefile("rb")
-    while line := lines.readline():
-        status, _, text = line.decode(errors="replace").strip("\n").partition(" ")
-        if status == "error":
-            raise Rejected(text)
-        if status == "ok":
-            return str(text)
+    with channel.makefile("rb") as lines:
+        while line := lines.readline():
+            status, _, text = line.decode(errors="replace").strip("\n").partition(" ")
+            if status == "error":
+                raise Rejected(text)
+            if status == "ok":
+                return str(text)
     last_lines = channel.recv_stderr(4096).decode(errors="replace").strip().splitlines()[-1:]
     raise EOFError(": ".join(["the writer has ended", *last_lines]))
