@@ -507,6 +507,20 @@ def monitors(result: dict[str, Any]) -> Iterator[str]:
     yield goal("under 3%", share < 0.03, f"{share:.1%}")
 
 
+def workloads(result: dict[str, Any]) -> Iterator[str]:
+    """Describe what a canary adds to a drill, and the time for judging many writes."""
+    medians = result["medians"]
+    without, with_canary, judging = (
+        medians[f"{name}, s"] for name in ("without", "with", "judging")
+    )
+    yield f"A drill of one host takes {without:.1f} s, and {with_canary:.1f} s with a canary"
+    yield f"(medians of {result['rounds']} whole commands each, in alternation)."
+    yield goal("at most 3 s more", with_canary - without <= 3, f"{with_canary - without:.1f} s")
+    yield f"Judging {result['writes']:,} writes takes {judging:.2f} s; a bare set difference of"
+    yield f"their keys takes {medians['set difference, s']:.2f} s."
+    yield goal("under 1 s", judging < 1, f"{judging:.2f} s")
+
+
 def kubernetes(result: dict[str, Any]) -> Iterator[str]:
     """Describe how the read of a Kubernetes cluster grows with its pods."""
     medians, requests = result["medians"], result["requests"]
@@ -644,6 +658,7 @@ COMPONENTS: Sections = {
     "behaviour": ("Reading the behaviour of services", behaviour),
     "cluster_cost": ("Detecting clusters", cluster_cost),
     "monitors": ("Reading your monitoring", monitors),
+    "workloads": ("Measuring lost writes", workloads),
     "kubernetes": ("Reading a Kubernetes cluster", kubernetes),
     "guests": ("Reading a hypervisor's guests", guests),
     "host_cost": ("What `verify` costs a host", host_cost),

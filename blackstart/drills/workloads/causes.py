@@ -62,7 +62,10 @@ class LossExplainer:
         if not causes:
             return failure
         texts = dict.fromkeys(f"{setting.description} on {host}" for host, setting in causes)
-        label = "possible cause" if canary is None else "cause"
+        # A file server may have another file system between a setting's path and the export.
+        is_local = canary is not None and canary.mount is not None and not canary.mount.is_remote
+        is_export = canary is not None and all(item.kind == "async-export" for _, item in causes)
+        label = "cause" if is_local or is_export else "possible cause"
         reason = f"{failure.reason}; {label}: {join_first(texts, MAX_CAUSES)}"
         advice = "; ".join(dict.fromkeys(setting.advice for _, setting in causes))
         return failure.model_copy(update={"reason": reason}).with_fix(Fix.advice(advice))

@@ -4,11 +4,21 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from pydantic import AfterValidator
+
 from blackstart.model.site.sections import InventorySection, Path
 from blackstart.model.values.durations import duration_range_validator
 
 MAX_DATA_LOSS = "10m"
 """The longest permitted loss. A drill writes for that long before its fault."""
+
+
+def _reject_configuration(path: str) -> str:
+    if f"{path}/".startswith("/etc/"):
+        raise ValueError(
+            "a canary's files would be taken for configuration in /etc; name a data directory"
+        )
+    return path
 
 
 class Canary(InventorySection):
@@ -19,7 +29,7 @@ class Canary(InventorySection):
 
     host: str
     """The node or guest (with ``ssh: true``) that writes the files. It needs Python 3."""
-    path: Path
+    path: Annotated[Path, AfterValidator(_reject_configuration)]
     """An existing directory on a share or a local disk. The drill creates a directory in it, writes
     at most 20 MiB there, and removes that directory."""
     max_data_loss: Annotated[float, duration_range_validator("0s", MAX_DATA_LOSS)] = 0.0

@@ -15,7 +15,8 @@ from blackstart.drills.safety.open_canaries import CanaryLocation
 from blackstart.drills.workloads import canary, canary_writer
 from blackstart.drills.workloads.canary import CanaryClient
 from blackstart.drills.workloads.canary_writer import CanaryDirectory
-from blackstart.errors import Rejected, Unreachable
+from blackstart.errors import InventoryError, Rejected, Unreachable
+from blackstart.loader.inventory import load
 from tests.support.drills.workloads import local_stream
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.sites.inventories import small_site
@@ -194,3 +195,21 @@ def test_writer_is_started_again_after_its_host_has_ended_it(client, workload):
 
 def test_writer_has_the_syntax_of_python_3_6():
     assert ast.parse(Path(canary_writer.__file__).read_text(), feature_version=(3, 6))
+
+
+@pytest.mark.parametrize(
+    ("entry", "error"),
+    [
+        ("{host: nas, path: /srv, max_data_loss: 1h}", "from 0s to 10m"),
+        ("{host: nsa, path: /srv}", "neither a node nor a guest"),
+        ("{host: closed, path: /srv}", "has `ssh: none`"),
+        ("{host: nas, path: /etc/pve}", "name a data directory"),
+        ("{host: nas, path: /srv/../etc}", "canaries.data.path|inventory.yaml:6"),
+    ],
+)
+def test_invalid_entry_is_rejected(tmp_path, entry, error):
+    nodes = "  nas: {address: 192.0.2.1}\n  closed: {address: 192.0.2.2, ssh: none}"
+    file = tmp_path / "inventory.yaml"
+    file.write_text(f"site: lab\ndomain: lab.test\nnodes:\n{nodes}\ncanaries: {{data: {entry}}}\n")
+    with pytest.raises(InventoryError, match=error):
+        load(file)
