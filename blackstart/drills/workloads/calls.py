@@ -7,6 +7,7 @@ that hangs therefore delays neither the drill, nor another workload, nor the exi
 from __future__ import annotations
 
 import threading
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -99,7 +100,10 @@ class CallLoop:
     def healthy_s(self, since: float) -> float | None:
         """Return for how long after ``since`` the calls have succeeded; ``None`` if they fail."""
         began_at = healthy_since(self.samples, longest_silence_s(self.schedule.interval_s))
-        return None if began_at is None else self.samples[-1].at - max(began_at, since)
+        if began_at is None:
+            return None
+        first = self.samples[bisect_left(self.samples, began_at, key=lambda sample: sample.at)]
+        return self.samples[-1].at - max(first.at + first.latency_s, since)
 
     def _describe_timeout(self) -> str:
         text = f"no response within {format_duration(self.schedule.timeout_s)}"

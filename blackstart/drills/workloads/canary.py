@@ -30,7 +30,9 @@ MAX_FILES = 5000
 """The size limit: with the file that later writes reuse, about 20 MiB."""
 KEYS_PER_READ = 100
 TIMEOUT_S = paced(15.0)
-"""The timeout of one request on the host, and of a login."""
+"""The timeout of a login, and of one request on the host."""
+WRITE_TIMEOUT_S = 15.0
+"""This is the same on a slow host, where a longer one would hide an outage of a hard mount."""
 SILENCE_S = paced(6.0)
 """A connection on which the writer's heartbeat is missing for this long has broken."""
 _WRITER = Path(__file__).with_name("canary_writer.py")
@@ -98,7 +100,7 @@ class CanaryClient:
         with self._lock:
             if self._is_removed:
                 raise Rejected("the canary has been removed")
-            self._request(f"write {self.location.file_system} {key}")
+            self._request(f"write {self.location.file_system} {key}", WRITE_TIMEOUT_S)
 
     def _read(self, keys: Sequence[str]) -> list[str]:
         intact = []
@@ -107,13 +109,14 @@ class CanaryClient:
             intact += self._request(f"read {self.location.file_system} {batch}").split()
         return intact
 
-    def _request(self, request: str) -> str:
+    def _request(self, request: str, timeout_s: float | None = None) -> str:
         host = self.location.host
+        timeout_s = timeout_s or TIMEOUT_S * timeout_factor(host)
         with self._lock, separate_connections(self.location.name):
             try:
                 channel = self._channel or self._start_writer()
                 channel.settimeout(SILENCE_S * timeout_factor(host))
-                channel.sendall(f"{request}\n".encode())
+                channel.sendall(f"{timeout_s} {request}\n".encode())
                 return _receive(channel)
             except CONNECTION_ERRORS as error:
                 self.close()
@@ -126,7 +129,7 @@ class CanaryClient:
             raise DriverError("this site has no ssh connections")
         timeout_s = TIMEOUT_S * timeout_factor(location.host)
         program = ["python3", "-I", "-S", "-c", _WRITER.read_text("utf-8")]
-        command = shlex.join(["exec", *program, location.path, location.directory, f"{timeout_s}"])
+        command = shlex.join(["exec", *program, location.path, location.directory])
         session = stream(location.host, command, timeout_s=timeout_s)
         channel: Channel = self._session.enter_context(session)
         _receive(channel)

@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
+from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.client_mounts import READ_TABLE, MountTable
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.impact import impact
@@ -21,6 +22,8 @@ TIMEOUT_S = paced(15.0)
 def affected_canaries(site: SiteDrivers, plans: Sequence[FaultPlan]) -> dict[str, Canary]:
     """Return the canaries whose host or storage the faults affect. Only reads."""
     inventory = site.inventory
+    if all(kind_of(plan.fault).beside for plan in plans):  # a rehearsal breaks nothing
+        return {}
     machines = {name for plan in plans for name in (plan.target, *impact(plan, inventory).hosts)}
 
     def is_affected(canary: Canary) -> bool:

@@ -1,8 +1,8 @@
 """Write, verify and remove a canary's files. The host runs this with ``python3 -c``.
 
 It must work on Python 3.6, and imports little, because some hosts are slow. The arguments are the
-canary's path, the name of its directory, and the timeout of one request in seconds. Each line of
-standard input is a request, and gets one response that begins with ``ok`` or ``error``:
+canary's path and the name of its directory. Each line of standard input is a timeout in seconds and
+a request, and gets one response that begins with ``ok`` or ``error``:
 
     locate                   the real path, and the mountinfo line of its file system
     write MOUNT TYPE KEY     make the file KEY durable
@@ -234,14 +234,14 @@ class Worker:
         return True
 
 
-def main(path: str, name: str, timeout: str) -> None:
+def main(path: str, name: str) -> None:
     """Serve requests until standard input ends or stays silent."""
     os.chdir("/")
     directory = CanaryDirectory(path, name)
     worker = Worker(directory)
     os.write(1, b"ok\n")
     while select.select([0], [], [], IDLE_S)[0]:
-        request = sys.stdin.buffer.readline()
+        timeout, _, request = sys.stdin.buffer.readline().partition(b" ")
         if not request.endswith(b"\n"):
             return
         if worker.reap():

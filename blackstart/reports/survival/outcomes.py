@@ -111,7 +111,9 @@ class DrillOutcomes:
     @property
     def _is_conclusive(self) -> bool:
         names = {judgement.name for judgement in self.summary.invariants}
-        return fault_took_effect(self.summary) and not names & _CUT_SHORT
+        # A service that runs again has not survived if it is the one that lost a workload's data.
+        has_workload_failed = any(item.verdict is Verdict.FAIL for item in self.summary.workloads)
+        return fault_took_effect(self.summary) and not (names & _CUT_SHORT or has_workload_failed)
 
     def _verdicts(self, target: str, *names: str) -> set[Verdict]:
         return {

@@ -49,7 +49,8 @@ def test_slow_call_of_a_serial_workload_leaves_neither_a_gap_nor_an_outage(clock
     release.set()
     thread.join()
     loop.update()
-    assert (loop.calls, loop.healthy_s(0)) == (1, 8)
+    assert (loop.calls, [sample.ok for sample in loop.samples]) == (1, [True] * 9)
+    assert loop.healthy_s(0) == 0  # it is known to work only since that call's end
 
 
 def test_write_that_returns_after_its_timeout_is_not_acknowledged(clock):

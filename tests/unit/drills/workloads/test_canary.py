@@ -164,7 +164,7 @@ def test_failed_automount_is_not_triggered_again_at_once(request_of, monkeypatch
 
 
 def test_blocked_write_is_killed_and_the_writer_continues(tmp_path, monkeypatch):
-    monkeypatch.setattr(canary, "TIMEOUT_S", 4.0)
+    monkeypatch.setattr(canary, "WRITE_TIMEOUT_S", 1.0)
     (tmp_path / NAME).mkdir()
     os.mkfifo(tmp_path / NAME / KEYS[0])  # opening it blocks, like a hard mount
     with client_for(tmp_path) as client:

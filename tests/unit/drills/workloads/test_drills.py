@@ -317,6 +317,7 @@ def test_canary_runs_only_if_its_host_or_storage_is_affected(harness, target, na
     plan = FaultPlan("memory", target, FaultReversibility.REVERSIBLE, (), ())
     site = replace(harness.site, inventory=inventory, runner=runner)
     assert affected_canaries(site, [plan]).keys() == names
+    assert not affected_canaries(site, [replace(plan, fault="rehearsal")])
 
 
 SHARE = "1 1 0:1 / /mnt/nas rw - nfs4 nas:{} rw,addr=10.0.0.12"
