@@ -56,6 +56,7 @@ LARGE = {
     "prometheus": "prometheus",
     "prometheus-alertmanager": "prometheus-alertmanager",
     "qemu-system-x86_64": "qemu-system-x86",
+    "redis-cli": "redis-tools",
     "redis-server": "redis-server",
     "systemd-nspawn": "systemd-container",
 }

@@ -105,15 +105,21 @@ def serve(host, name, command, *settings):
     shell(host, f"systemctl daemon-reload && systemctl enable --now {name} && sleep 2")
 
 
-@needs("redis-server")
+@needs("redis-server", "redis-cli")
 @pytest.mark.parametrize(
-    ("settings", "verdict"), [("", "fail"), ("--appendonly yes --appendfsync always", "pass")]
+    ("client", "settings", "verdict"),
+    [
+        ("redis.Redis", "", "fail"),
+        ("redis.Redis", "--appendonly yes --appendfsync always", "pass"),
+        ("redis-cli", "", "fail"),
+    ],
 )
-def test_redis(host, drill, settings, verdict):
+def test_redis(host, drill, client, settings, verdict):
     pytest.importorskip("redis")
-    options = f"--bind 127.0.0.9 --protected-mode no --dir /var/lib {settings}"
+    options = f"--bind 127.0.0.1 127.0.0.9 --protected-mode no --dir /var/lib {settings}"
     serve(host, "redis-server", f"{shutil.which('redis-server')} {options}")
-    summary = drill(example("redis.Redis").replace('"1m"', '"20s"'))
+    source = example(client).replace("redis-cli", shutil.which("redis-cli"))
+    summary = drill(source.replace('"1m"', '"20s"'))
     assert summary["verdict"] == verdict
     assert bool(summary["workloads"][0]["data"]["lost"]) == (verdict == "fail")
 
