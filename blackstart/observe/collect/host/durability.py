@@ -38,6 +38,7 @@ from blackstart.observe.collect.host.subject import (
 Settings = tuple[UnsafeStorageSetting, ...]
 _SH = ShellScriptFile(__file__)
 _EXPORT = re.compile(r"(/\S*)\s+\S*\((.*)\)")
+_DATASET_LINE = re.compile(r"disabled\s+(\S+)\s+(.+)")
 _DISK_LINE = re.compile(r"(incus|/.+?\.(?:conf|xml)):(.*)")
 _GUEST_DATASET = re.compile(
     r"/(?:vm|subvol)-(\d+)-[^/]+$|/(?:containers|virtual-machines)/([\w-]+)(?:\.block)?$"
@@ -71,9 +72,11 @@ def parse_unsynced_datasets(lines: Lines, mounts: Sequence[MountedFilesystem]) -
 
     A descendant has its own record only if it belongs to a guest, or is mounted elsewhere.
     """
-    is_writable = {
-        name: readonly == "off" for _, readonly, name in (line.split(None, 2) for line in lines)
-    }
+    is_writable = {}
+    for line in lines:
+        if (row := _DATASET_LINE.fullmatch(line)) is None:
+            raise UnexpectedOutputError(line[:80])
+        is_writable[row[2]] = row[1] == "off"
     mount_points = defaultdict(list)
     for mount in mounts:
         if mount.fstype == "zfs":

@@ -17,6 +17,7 @@ from blackstart.cli.main import blackstart
 from blackstart.loader.inventory import load
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.store import FindingStore, load_current_findings
@@ -72,6 +73,19 @@ def rack() -> Inventory:
     return load(resolve_shipped("inventory/rack.yaml"))
 
 
+def with_workloads(past):
+    """Give the first scenario's latest drill a workload of each kind."""
+    figures = {"verdict": "pass", "text": "", "calls": 9, "failed": 2, "outage_s": 3}
+    workloads = (
+        WorkloadResult(name="orders", kind="writes", data={"acknowledged": 7}, **figures),
+        WorkloadResult(name="basket", kind="requests", **figures),
+    )
+    line, *others = past.lines
+    latest = line.newest_drill.model_copy(update={"workloads": workloads})
+    line = line.model_copy(update={"attempts": (*line.attempts[:-1], latest)})
+    return past.model_copy(update={"lines": (line, *others)})
+
+
 @pytest.fixture(scope="module")
 def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     """A drill that passed and then failed, one that was refused, and a finding with a date."""
@@ -87,7 +101,7 @@ def text(rack: Inventory, tmp_path_factory: pytest.TempPathFactory) -> str:
     (found,) = book.findings
     owned = found.model_copy(update={"due": TODAY - timedelta(days=1)})
     book = book.model_copy(update={"findings": (owned,)})
-    past = history(rack, folder / "drills", TODAY)
+    past = with_workloads(history(rack, folder / "drills", TODAY))
     ran = datetime(2026, 2, 1, tzinfo=UTC)
     watch = WatchState(site="rack", verdict=Verdict.FAIL, last_run=ran, deadline=ran)
     decided = LatestGoNoGoDecision("no-go", ran, {"reboot:pve1": "no-go"})

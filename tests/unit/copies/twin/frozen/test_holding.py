@@ -246,6 +246,7 @@ def test_unconfirmed_snapshot_removal_stays_an_open_fault_until_recover_removes_
         deadmen=DeadManTimerDriver(nas),
         made_at=0,
         monitors=None,
+        qualified_name=inventory_with().site,
     )
     (recovered,) = LeftoverFaultReverter(site, nas.drills, nas.state, print).run()
     write_summary(recovered.fault.journal.parent)
