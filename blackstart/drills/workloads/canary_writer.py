@@ -227,8 +227,12 @@ class Worker:
 
     def reap(self) -> bool:
         """Release the process if it has ended, and return whether it has."""
-        if os.waitpid(self.pid, os.WNOHANG)[0] == 0:
-            return False
+        # A killed process needs a moment to exit, even if nothing blocks it.
+        deadline = time.monotonic() + (HEARTBEAT_S if self.is_killed else 0)
+        while os.waitpid(self.pid, os.WNOHANG)[0] == 0:
+            if time.monotonic() >= deadline:
+                return False
+            time.sleep(0.01)
         os.close(self.requests)
         self.responses.close()
         return True
