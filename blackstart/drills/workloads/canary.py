@@ -99,7 +99,7 @@ class CanaryClient:
     def _write(self, key: str) -> None:
         with self._lock:
             if self._is_removed:
-                raise Rejected("the canary has been removed")
+                raise Rejected("the canary accepts no write once its directory is removed")
             self._request(f"write {self.location.file_system} {key}", WRITE_TIMEOUT_S)
 
     def _read(self, keys: Sequence[str]) -> list[str]:
