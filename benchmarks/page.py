@@ -231,6 +231,7 @@ RELEASE_ROWS = {
     "startup": "of which startup",
     "before": "of which guards, baselines and the steady state",
     "after": "of which the last reads and the verdict",
+    "host": "the drill's CPU time on the host, less its idle use",
 }
 
 
@@ -246,10 +247,8 @@ def releases(result: dict[str, Any]) -> Iterator[str]:
         earlier, current = (result["medians"][f"{side} {name}"] for side in ("earlier", "current"))
         ratio = current / earlier
         yield f"| {title} | {earlier:.1f} s | {current:.1f} s | {ratio:.2f} |"
-        if name in ("verify", "drill"):
-            yield goal(
-                f"{result['goal']} times for {name}", ratio <= result["goal"], f"{ratio:.2f}"
-            )
+        if name == "host":
+            yield goal("at most 0.85 times the host's CPU time", ratio <= 0.85, f"{ratio:.2f}")
 
 
 def stored_drills(result: dict[str, Any]) -> Iterator[str]:

@@ -3,8 +3,9 @@
     tox -e bench -- releases EARLIER CURRENT INVENTORY -k DRILL
 
 EARLIER and CURRENT are ``blackstart`` executables, each installed from a wheel. The inventory has
-one disposable host, for which ``verify`` says GO. ``-k`` selects one drill, which injects its real
-fault in every round. The installations take turns, after an unmeasured round that fills the caches.
+one disposable host with cgroups version 2, for which ``verify`` says GO. ``-k`` selects one drill,
+which injects its real fault in every round. The installations take turns, after an unmeasured round
+that fills the caches.
 """
 
 from __future__ import annotations
@@ -23,12 +24,13 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 import results
+from host_cost import Meter
 
+from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.secrets import resolve_path
 
-GOAL = 0.6
 TIMEOUT_S = 600
 
 
@@ -86,10 +88,12 @@ def cpu_time_s(installation: Installation, arguments: list[str]) -> float:
 
 
 def drill_times(
-    installation: Installation, arguments: list[str], hold_s: float
+    installation: Installation, arguments: list[str], hold_s: float, meter: Meter
 ) -> dict[str, float]:
-    """Return the seconds until a drill's verdict, without outage and hold time, and their parts."""
-    (verdict_s,) = (at for at, line in installation.run(*arguments) if line.startswith("PASS"))
+    """Return a drill's seconds without outage and hold time, their parts, and the host's CPU."""
+    lines: list[tuple[float, str]] = []
+    cost = meter.measure(lambda: lines.extend(installation.run(*arguments)))
+    (verdict_s,) = (at for at, line in lines if line.startswith("PASS"))
     latest = max(installation.directory.glob("reports/drills/*/summary.json"))
     summary = json.loads(latest.read_text())
     marks = summary["marks"]
@@ -101,6 +105,7 @@ def drill_times(
         "startup": startup_s,
         "before": before_s,
         "after": total_s - startup_s - before_s,
+        "host": cost["cpu_s"],
     }
 
 
@@ -116,7 +121,9 @@ def main() -> None:
     verify = verify_arguments(site)
     drill = ["drill", "--inventory=site.yaml", f"--arm={site.site}", "-k", options.drill]
     rounds: dict[str, list[float]] = defaultdict(list)
-    with TemporaryDirectory() as earlier, TemporaryDirectory() as current:
+    with TemporaryDirectory() as earlier, TemporaryDirectory() as current, connect(site) as live:
+        meter = Meter(live.runner, next(iter(site.nodes)))
+        meter.calibrate()
         installations = {
             "earlier": Installation(options.earlier.absolute(), Path(earlier)),
             "current": Installation(options.current.absolute(), Path(current)),
@@ -129,12 +136,11 @@ def main() -> None:
         for _ in range(options.rounds):
             for name, installation in installations.items():
                 figures = {"verify": cpu_time_s(installation, verify)}
-                figures |= drill_times(installation, drill, site.hold)
+                figures |= drill_times(installation, drill, site.hold, meter)
                 for figure, seconds in figures.items():
                     rounds[f"{name} {figure}"].append(seconds)
                     print(f"{name} {figure}: {seconds:.2f} s", flush=True)
     result = {
-        "goal": GOAL,
         "earlier": version,
         "drill": options.drill,
         "services": len(site.services),

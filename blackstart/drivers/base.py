@@ -574,6 +574,8 @@ class SiteDrivers:
     """
     surveyed_states: dict[str, Any] = field(default_factory=dict)
     """The state or error of each host, which all plans of a session share."""
+    recent_services: Callable[[str], Any] | None = None
+    """Returns a host's recent ``HostServices``, while a drill is planned and its guards run."""
     cluster_views: ClusterReportSource | None = None
     """Reads the members of clusters; ``None`` if simulated."""
     monitors: Any = None

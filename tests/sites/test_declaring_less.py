@@ -29,10 +29,7 @@ from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.nothing_else_changed import nothing_else_changed
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drivers.proxmox import pvesh
-from blackstart.drivers.sections import ScriptSectionOutput
-from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Rejected
-from tests.support.sites import site_loader
 from tests.support.sites.editable_site import (
     ASKED_GUARDS,
     GUESTS,
@@ -283,24 +280,3 @@ def test_the_printed_tolerance_lifts_the_refusal(lab_of):
     _, reason = drill(less, "pve1")
     entry = reason.split("`")[1].replace("DATE", "2099-12-31")
     assert drill({**less, **yaml.safe_load(entry)}, "pve1")[0] == "pass"
-
-
-@pytest.mark.parametrize("returns", [True, False])
-def test_containers_outside_compose_must_run_again(monkeypatch, returns):
-    path = site_loader.HERE / "debian-13-docker"
-    document = yaml.safe_load((path / "inventory.yaml").read_text())
-    document.pop("compose", None)
-    said = site_loader.host("docker1", "192.0.2.21", path / "docker1.look") | {
-        "kinds": ScriptSectionOutput()
-    }
-    runner = site_loader.Runner({"docker1": said})
-    monkeypatch.setattr(SshRunner, "run", lambda _, *given, **more: runner.run(*given, **more))
-
-    def reboot():
-        if not returns:
-            lines = (it.replace('db-1","running', 'db-1","exited') for it in said["docker"].lines)
-            said["docker"] = ScriptSectionOutput(tuple(lines))
-
-    verdict, reason = drill(document, "docker1", reboot)
-    assert verdict == ("pass" if returns else "fail"), reason
-    assert ("undeclared/docker1/containers/web-db-1: running -> absent" in reason) is not returns

@@ -105,7 +105,7 @@ class InvariantEvaluator:
 
         The wait ends after the inventory's ``settle`` time. It begins by waiting for undeclared
         guests, which have no probe, unless they were ``compared`` with their hosts. The failed
-        units and the containers of ``hosts`` have been awaited already.
+        units of ``hosts`` have been awaited already.
         """
         waiting = _WaitProgressReporter(self.site, self.log)
         wait_for_undeclared(self.site, before, waiting.report_waiting_for, compared)
@@ -251,7 +251,6 @@ def harm_invariants(invariants: Iterable[Invariant]) -> list[Invariant]:
 def _may_settle(difference: FactDifference, awaited_hosts: Collection[str]) -> bool:
     return difference.klass == "converging" and not any(
         (difference.path, difference.after) == (f"hosts/{host}/system_state", "degraded")
-        or difference.path.startswith(f"undeclared/{host}/containers/")
         for host in awaited_hosts
     )
 

@@ -1,4 +1,4 @@
-"""What a drill leaves to the next one of the same run, so that hosts are not read twice."""
+"""Share recent reads within a drill and with the next one, so that hosts are not read twice."""
 
 from __future__ import annotations
 
@@ -9,12 +9,14 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.waiting import TimestampedHostState
+from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.model import HostServices
 from blackstart.pace import paced
 
 RECENT_S = paced(60.0)
 """The age beyond which a host's state is not reused."""
 FRESH_S = paced(30.0)
-"""The same for the site's facts, on which the guards decide."""
+"""The same for the site's facts and a host's services, on which the guards decide."""
 
 
 class RecoveredHost(NamedTuple):
@@ -65,3 +67,19 @@ class CachedFactsSource:
         if self.latest is None or not 0 <= self.site.clock.wall() - self.latest.taken_at <= FRESH_S:
             self.latest = self.site.facts()
         return self.latest
+
+
+@dataclass
+class CachedServicesSource:
+    """Reads each host's services once for the plans and the guards, while that read is recent."""
+
+    site: SiteDrivers
+    _reads: dict[str, tuple[float, HostServices]] = field(default_factory=dict)
+
+    def __call__(self, host: str) -> HostServices:
+        """Return the host's last listing, or else a new one. Raises ``DriverError``."""
+        clock = self.site.clock
+        if host not in self._reads or clock.monotonic() - self._reads[host][0] > FRESH_S:
+            services = read_services(self.site.runner, host)
+            self._reads[host] = clock.monotonic(), services
+        return self._reads[host][1]

@@ -22,7 +22,11 @@ from blackstart.drills.engine.forecasting import (
 )
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
-from blackstart.drills.engine.last_reads import CachedFactsSource, PreviousDrillFactsCache
+from blackstart.drills.engine.last_reads import (
+    CachedFactsSource,
+    CachedServicesSource,
+    PreviousDrillFactsCache,
+)
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.monitors import DrillMonitoringReader, monitors_of
 from blackstart.drills.engine.site_lease import SiteLease
@@ -31,6 +35,7 @@ from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedF
 from blackstart.drills.engine.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
+    with_undeclared_containers,
     with_undeclared_guests_before,
 )
 from blackstart.drills.engine.workloads import DrillWorkloads
@@ -357,6 +362,10 @@ class DrillPreflight:
                 watch.start_if_only_pings()
                 self.workloads.start_canaries()
                 states.read_baselines(self.previous)
+                baselines = {name: record.before for name, record in states.records.items()}
+                before = with_undeclared_containers(self.site.inventory, before, baselines)
+                if before.undeclared_containers:
+                    self.log.save_facts("facts-before.json", before)
                 self.check_baselines(states.records)
                 suites = DrillTestSuiteRunner(self.site, self.log, clock, self.suites, self.faults)
                 with clock.watching_abort_conditions(*conditions):
@@ -435,7 +444,8 @@ class DrillPreflight:
             facts = CachedFactsSource(
                 self.site, self.previous.facts if self.previous.is_current else None
             )
-            tuned, plans = self._plan_faults(replace(self.site, facts=facts))
+            site = replace(self.site, recent_services=CachedServicesSource(self.site))
+            tuned, plans = self._plan_faults(replace(site, facts=facts))
             self._show_strength(tuned)
             for plan in plans:
                 self._show_plan(plan)
@@ -446,7 +456,7 @@ class DrillPreflight:
             )
             self.log.save_facts("facts-before.json", before)
             requests = [
-                SafetyGuardContext(self.site, self.terms, plan, before, is_follow_up=number > 0)
+                SafetyGuardContext(site, self.terms, plan, before, is_follow_up=number > 0)
                 for number, plan in enumerate(plans)
             ]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]

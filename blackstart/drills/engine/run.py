@@ -48,7 +48,11 @@ from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
-from blackstart.drills.engine.undeclared import compared_guests, migrated_guests
+from blackstart.drills.engine.undeclared import (
+    compared_guests,
+    migrated_guests,
+    with_undeclared_containers,
+)
 from blackstart.drills.faults.base import (
     AFFECTED,
     PLAN,
@@ -562,6 +566,8 @@ class DrillExecutor:
 
     def _with_final_tests(self, after: SiteFacts) -> SiteFacts:
         """Add the facts that only the last snapshot has."""
+        states = {name: record.after for name, record in self._states.records.items()}
+        after = with_undeclared_containers(self._site.inventory, after, states)
         after = with_test_leases(self._site, self._log, after)
         after = with_ipv6_records_after(self._site, self._before, after)
         after = with_maas_names_after(self._site, self._before, after)

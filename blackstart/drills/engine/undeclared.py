@@ -1,6 +1,6 @@
-"""Track the running guests that the inventory does not declare through a drill.
+"""Track the guests and containers that the inventory does not declare through a drill.
 
-Those on a node that goes down are part of the blast radius, and must be running again afterwards.
+Guests on a node that goes down are part of the blast radius, and must be running again afterwards.
 They have no probe, so their node is queried before and after the fault.
 """
 
@@ -29,6 +29,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.differences import guest_boot_signs
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.hoststate.guests.compare import compared_ids, guests_of
+from blackstart.observe.hoststate.model import HostState
 from blackstart.pace import paced
 
 RUNS, DOWN = "runs", "does not run"
@@ -86,6 +87,36 @@ def with_undeclared_guests_after(
     return after.model_copy(
         update={"undeclared_guest_states": _read_guest_states(site, before.undeclared_guest_states)}
     )
+
+
+def with_undeclared_containers(
+    inventory: Inventory, facts: SiteFacts, states: Mapping[str, HostState | None]
+) -> SiteFacts:
+    """Return the facts with the containers outside ``compose:`` that each host's state lists."""
+    listings = {}
+    for host, state in states.items():
+        if state is None or not state.containers.value:
+            continue
+        declared = {
+            (container.service, container.image)
+            for name, project in facts.compose.items()
+            if inventory.compose[name].host == host
+            for container in project.containers.value or ()
+        }
+        names = [
+            container.name
+            for key, container in state.containers.value.items()
+            if container.status == "running" and not container.temporary
+            if not container.name.startswith(f"{key}.")  # a task of Swarm
+            if (_compose_service(key), container.image) not in declared
+        ]
+        listings[host] = Observed(source=state.containers.source, value=tuple(sorted(names)))
+    return facts.model_copy(update={"undeclared_containers": listings})
+
+
+def _compose_service(key: str) -> str:
+    """Return the service in a container's key, which is ``PROJECT/SERVICE[/NUMBER]`` or a name."""
+    return key.partition("/")[2].partition("/")[0]
 
 
 def compared_guests(hosts: Mapping[str, HostStatesAroundFault]) -> frozenset[str]:

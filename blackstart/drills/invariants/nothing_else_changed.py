@@ -98,14 +98,9 @@ def differences_after_drill(evidence: DrillEvidence) -> tuple[FactDifference, ..
     for host in sorted((was.hosts.keys() & now.hosts.keys()) - evidence.compared_hosts):
         found += tuple(host_differences(host, was.hosts[host], now.hosts[host]))
     # ``came-back`` judges these, and knows which of their changes are harmless.
-    judged = tuple(
-        path
-        for host in evidence.compared_hosts
-        for path in (
-            f"hosts/{host}/system_state",
-            *[f"hosts/{host}/kernel"] * (host in rebooted),
-            f"undeclared/{host}/containers",
-        )
+    judged = (
+        *(f"hosts/{host}/system_state" for host in evidence.compared_hosts),
+        *(f"hosts/{host}/kernel" for host in evidence.compared_hosts & rebooted),
     )
     return tuple(
         difference

@@ -81,7 +81,7 @@ def flatten_facts(facts: SiteFacts) -> dict[str, ComparableFact]:
 
 
 def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, ComparableFact]]:
-    """Yield the facts about undeclared guests, containers and mounts, for comparison.
+    """Yield the facts about undeclared guests and mounts, for comparison.
 
     Only something that disappears counts as a difference, not something new.
     """
@@ -98,11 +98,6 @@ def _undeclared_readings(facts: SiteFacts) -> Iterator[tuple[str, ComparableFact
                 ComparableFact("converging", guest_boot_signs(guest), only_old=True),
             )
             yield f"{key}/config", to_reading(guest.config, "identity", _config_members)
-    for host, names in facts.undeclared_containers.items():
-        yield (
-            f"{host}/containers",
-            existing_members_reading(names, lambda found: dict.fromkeys(found, "running")),
-        )
     for host, states in facts.undeclared_mounts.items():
         if host not in facts.hosts:  # all mounts of a node are compared anyway
             yield f"{host}/mounts", existing_members_reading(states, _available_mount_members)

@@ -209,7 +209,7 @@ class SiteFacts(Record):
     undeclared_guests: dict[str, GuestFacts] = {}
     """The facts of the undeclared guests, by ``NODE/ID``; only around a drill."""
     undeclared_containers: dict[str, Observed[tuple[str, ...]]] = {}
-    """Running Docker containers outside ``compose:``, by host; only around a drill."""
+    """Running Docker containers outside ``compose:``, by host; only in a drill's evidence."""
     undeclared_mounts: dict[str, Observed[dict[str, str]]] = {}
     """The state of network mounts outside ``mounts:``, by host and path; only around a drill."""
     undeclared_at_start: UndeclaredSiteWorkloads | None = None

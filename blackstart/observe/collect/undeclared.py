@@ -1,11 +1,10 @@
-"""Add the state of undeclared guests, containers and mounts to each snapshot of a drill."""
+"""Add the state of undeclared guests and mounts to each snapshot of a drill."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.timeouts import gather
@@ -20,7 +19,6 @@ from blackstart.model.site.census import (
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import AVAILABLE, Mount, SiteFacts
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.collect.host.census import read_containers
 from blackstart.observe.collect.host.state import collect_mounts
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.pace import paced
@@ -41,43 +39,34 @@ class UndeclaredFactsSource:
     census: UndeclaredSiteWorkloads
 
     def __call__(self) -> SiteFacts:
-        """Take a snapshot with separate fields for undeclared guests, containers and mounts."""
+        """Take a snapshot with separate fields for undeclared guests and mounts."""
         facts, hosts = self.source(), self.census.hosts
         keys = undeclared_keys(with_census_additions(self.inventory, self.census))
-        read = self._read_hosts()
-        tables = {name: host.mounts for name, host in facts.hosts.items()}
+        tables = self._read_mounts_of_guests()
+        tables |= {name: host.mounts for name, host in facts.hosts.items()}
         return facts.model_copy(
             update={
                 "guests": {name: it for name, it in facts.guests.items() if name not in keys},
                 "undeclared_guests": {
                     key: facts.guests[name] for name, key in keys.items() if name in facts.guests
                 },
-                "undeclared_containers": {
-                    host: seen for (what, host), seen in read.items() if what == "containers"
-                },
                 "undeclared_mounts": {
-                    host: derive_fact(
-                        tables.get(host) or read["mounts", host], partial(_mount_states, it.mounts)
-                    )
-                    for host, it in hosts.items()
-                    if it.mounts
+                    name: derive_fact(tables[name], partial(_mount_states, host.mounts))
+                    for name, host in hosts.items()
+                    if host.mounts
                 },
             }
         )
 
-    def _read_hosts(self) -> dict[tuple[str, str], Observed[Any]]:
-        calls: dict[tuple[str, str], Callable[[], Observed[Any]]] = {}
-        for host, found in self.census.hosts.items():
-            if found.has_containers:
-                calls["containers", host] = partial(
-                    read_containers, self.runner, host, inventory=self.inventory, timeout_s=HOST_S
-                )
-            if found.mounts and host not in self.inventory.nodes:
-                calls["mounts", host] = partial(collect_mounts, self.runner, host, timeout_s=HOST_S)
-        results = gather(calls, workers=AT_ONCE, timeout_s=2 * HOST_S)
+    def _read_mounts_of_guests(self) -> dict[str, Observed[tuple[Mount, ...]]]:
+        reads = {
+            name: partial(collect_mounts, self.runner, name, timeout_s=HOST_S)
+            for name, host in self.census.hosts.items()
+            if host.mounts and name not in self.inventory.nodes
+        }
         return {
-            key: unknown_fact(f"ssh {key[1]}", it) if isinstance(it, DriverError) else it
-            for key, it in results.items()
+            name: unknown_fact(f"ssh {name}", result) if isinstance(result, DriverError) else result
+            for name, result in gather(reads, workers=AT_ONCE, timeout_s=2 * HOST_S).items()
         }
 
 

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.clients.without_dns import find_clients_withou
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 
-_ONLY_IN_BASELINES = ("edited", "edit_times", "killed", "varying")
+_ONLY_IN_BASELINES = ("edited", "edit_times", "killed", "unsaved_changes", "varying")
 _LEARNED_FROM_TWO_READS = {"is_fleeting", "is_busy"}
 
 

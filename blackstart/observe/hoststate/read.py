@@ -111,6 +111,11 @@ def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observe
         return StateReadError(f"could not parse the output: {str(error)[:80]}").as_part(source)
 
 
+def _is_second_read(baseline: HostState | None, earlier: HostState | None) -> bool:
+    """Return whether a read is the second of a baseline's two, whose result is kept."""
+    return baseline is None and earlier is not None
+
+
 def baseline_pause_s(first_read_s: float) -> float:
     """Return the pause before a baseline's second read. A slow first read counts towards it."""
     return min(max(PAUSE_S + USUAL_READ_S - first_read_s, 0.0), PAUSE_S)
@@ -134,7 +139,7 @@ class HostStateReader:
         slowness: A factor for the timeouts of requests, for an emulated machine.
         has_python: False if the host is known to lack Python, so that the agent is not sent.
         is_brief: Omit what a drill's comparison does not use: the details of idle units, and the
-            edited files in any state but a baseline.
+            edited files and unsaved changes in any state but a baseline.
         site_names: The DNS names that the inventory declares.
     """
 
@@ -232,7 +237,7 @@ class HostStateReader:
             parts |= {"gaps": report["gaps"], "failures": report["failures"]}
             parts["maas_records"] = report.get("maas_records", ())
             parts["unsaved_changes"] = parse_unsaved_changes(report)
-        is_second_read = baseline is None and earlier is not None
+        is_second_read = _is_second_read(baseline, earlier)
         previous = earlier if is_second_read else self._latest or baseline
         state = HostState(**{**dict(state), **parts})
         self._refused_names |= _refused_names(state)
@@ -248,8 +253,7 @@ class HostStateReader:
             for name, script in load_custom_scripts(self.options).items()
         }
         subjects = [it for it in SUBJECTS if it.name in self.parts and it.sections]
-        is_second_read = baseline is None and earlier is not None
-        if self.is_brief and not is_second_read:
+        if self.is_brief and not _is_second_read(baseline, earlier):
             subjects = [subject for subject in subjects if subject.sections != EDITED.sections]
         wanted = [_CLOCK, *(it for own in (*subjects, *custom.values()) for it in own.sections)]
         wanted = [*{section.name: section for section in wanted}.values()]
@@ -311,6 +315,7 @@ class HostStateReader:
             "answered": _answered(earlier),
             "paths": paths,
             "groups": groups_by_owner(baseline),
+            "omit_unsaved": self.is_brief and not _is_second_read(baseline, earlier),
         }
 
     def _request_for_clients(

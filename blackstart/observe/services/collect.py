@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import shlex
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
 from blackstart.drivers import sections
-from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.linux.cgroups import CgroupOwner, locate
@@ -77,6 +77,14 @@ def read_services(runner: CommandRunner, host: str) -> HostServices:
         return parse_services(host, sections.require_outputs(answers))
     except (Rejected, ValueError) as error:
         raise Rejected(f"{host}: {error}") from None
+
+
+def services_of(site: SiteDrivers, host: str) -> HostServices:
+    """Return what a host runs, from a recent read if there is one. Raises ``DriverError``."""
+    read: Callable[[str], HostServices] = site.recent_services or partial(
+        read_services, site.runner
+    )
+    return read(host)
 
 
 def read_hosts(runner: CommandRunner, hosts: Collection[str]) -> dict[str, HostServices | str]:

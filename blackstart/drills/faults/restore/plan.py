@@ -21,7 +21,7 @@ from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.undo import ENGINE_UNITS, StartUnitStep
-from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.collect import services_of
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
 from blackstart.observe.services.model import HostService, HostServices, key_of
 
@@ -33,7 +33,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     """
     if not site.lists_services:
         return plan
-    services = read_services(site.runner, plan.target)
+    services = services_of(site, plan.target)
     planned = {_find(services, key): step for step in plan.undo if (key := _started_key(step))}
     along = {other for service in planned for other in taken_along(services, service)}
     others = [item for item in services.by_key.values() if item in along and item not in planned]
@@ -106,7 +106,7 @@ def undo_for_any_victim(
     restart = workloads.plan_restart(site, host)
     if not site.lists_services:
         return workloads.undo, restart
-    services = read_services(site.runner, host)
+    services = services_of(site, host)
     running = services.running
     roles = read_roles(site, services.host, running)
     omitted = {service.key for service in running if service.is_job or service.controller}

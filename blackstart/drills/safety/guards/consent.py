@@ -28,7 +28,7 @@ from blackstart.model.site.consent_hint import consent_hint
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.services.choice import missing_consent
-from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.collect import services_of
 from blackstart.runtime.invocation import blackstart_command
 
 TOLERATED_S = 86_400.0
@@ -139,7 +139,7 @@ def _refuse_service(site: SiteDrivers, plan: FaultPlan, today: date) -> str | No
         return None
     host, fault = plan.target, plan.fault
     try:
-        services = read_services(site.runner, host)
+        services = services_of(site, host)
     except DriverError as error:
         return f"the services that `units:` allows on {host} could not be read: {error}"
     target = ServiceTarget(host, **plan.parameters[SERVICE])

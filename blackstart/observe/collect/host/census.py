@@ -85,14 +85,6 @@ def read_contents(
     )
 
 
-def read_containers(
-    runner: CommandRunner, host: str, *, inventory: Inventory, timeout_s: float
-) -> Observed[tuple[str, ...]]:
-    """Name the running containers outside declared Compose projects. Raises ``DriverError``."""
-    reader = FactParser(host, _DOCKER, run(runner, host, _DOCKER, timeout_s=timeout_s))
-    return _undeclared_containers(reader, inventory, host)
-
-
 def _undeclared_containers(
     reader: FactParser, inventory: Inventory, host: str
 ) -> Observed[tuple[str, ...]]:

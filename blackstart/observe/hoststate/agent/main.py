@@ -51,7 +51,8 @@ def read(request: Json) -> Json:
     add("sockets", read_sockets)
     add("admins", lambda _: read_admins())
     add("behaviour", lambda _: read_behaviour(services, requests))
-    add("unsaved", lambda _: read_unsaved_changes(services, report.get("behaviour", {})))
+    if not request.get("omit_unsaved"):
+        add("unsaved", lambda _: read_unsaved_changes(services, report.get("behaviour", {})))
     add("clients", lambda _: wait_for_clients())
     return report | {"errors": errors, "gaps": services.gaps, "failures": services.failures}
 

@@ -6,13 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine import DrillFailed, DrillUnproven, last_reads
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.engine.last_reads import (
     FRESH_S,
     RECENT_S,
     CachedFactsSource,
+    CachedServicesSource,
     PreviousDrillFactsCache,
 )
 from blackstart.drills.faults.reboot import reboot
@@ -125,6 +126,20 @@ def test_guards_get_new_facts_unless_the_last_ones_are_fresh(age_s, reads):
 
     assert facts() is facts()
     assert len(calls) == reads
+
+
+@pytest.mark.parametrize(
+    ("age_s", "reads"), [(FRESH_S, ["a", "b"]), (FRESH_S + 1, ["a", "b", "a"])]
+)
+def test_plans_and_guards_share_a_recent_listing_of_services(monkeypatch, age_s, reads):
+    calls, clock = [], SimpleNamespace(monotonic=lambda: 0.0)
+    monkeypatch.setattr(last_reads, "read_services", lambda _, host: calls.append(host) or host)
+    services = CachedServicesSource(SimpleNamespace(clock=clock, runner=None))
+
+    assert [services("a"), services("b")] == ["a", "b"]
+    clock.monotonic = lambda: age_s
+    assert services("a") == "a"
+    assert calls == reads
 
 
 @pytest.mark.parametrize(

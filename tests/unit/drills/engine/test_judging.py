@@ -65,7 +65,6 @@ def test_wait_for_the_site_to_settle_is_reported_every_30_seconds_until_it_ends(
     ("path", "after", "waited_s"),
     [
         ("hosts/a/system_state", "degraded", 0),
-        ("undeclared/a/containers/web", "absent", 0),
         ("hosts/a/system_state", "starting", 70),
         ("hosts/b/system_state", "degraded", 70),
     ],
