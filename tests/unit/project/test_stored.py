@@ -23,6 +23,7 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import AllureLinks, page
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
@@ -108,6 +109,32 @@ def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(
     assert ("owner anna" in text, "UNREADABLE" in text) == (True, False)
 
 
+@pytest.mark.parametrize("version", ["c12a0586", "bbe1dbf7"])
+def test_blocker_states_and_drill_of_0_5_and_0_6_keep_their_meaning(
+    home: Path, version: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(home / version)
+
+    def run(*arguments: str) -> str:
+        command = [*arguments, "--inventory", "site.yaml"]
+        return CliRunner().invoke(blackstart, command, catch_exceptions=False).output
+
+    assert "3 open, 1 critical" in run("findings", "list")
+    assert "NO-GO for home on Sat 2027-01-02" in run("watch", "status")
+    assert "photos.service" in run("explain", "1")
+    assert "has no open faults" in run("recover", "--list")
+    run("history", "--page", "page.html", "--json", "history.json")
+    assert "UNREADABLE" not in Path("page.html").read_text()
+    services = json.loads(Path("history.json").read_text())["survival"]["services"]
+    results = {row["service"]: row["results"]["service-restart"] for row in services}
+    assert [result["outcome"] for result in results["nginx.service"]] == ["recovered"]
+    record = StoredHostRecord.model_validate_json(
+        Path("reports/verify/states/home/home.json").read_bytes()
+    )
+    assert record.latest.state.units.value.units["photos.service"].file == "disabled"
+    assert record.latest.state.unread == {}
+
+
 @pytest.mark.parametrize("version", ["5cc2fd6e", "278e0559"])
 def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str) -> None:
     words = ["evidence", "verify", f"{version}/pack.zip", "--signers", f"{version}/allowed_signers"]
@@ -115,7 +142,9 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
     assert (done.exit_code, "signed by " in done.output) == (0, True), done.output
 
 
-@pytest.mark.parametrize("version", [".", "5cc2fd6e", "befa9636", "278e0559"])
+@pytest.mark.parametrize(
+    "version", [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7"]
+)
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
     kept = {
@@ -151,6 +180,8 @@ def run_pytest(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.integration
+@pytest.mark.smoke
 def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Path) -> None:
     assert len([load(file) for file in (tmp_path / "inventory").glob("*.yaml")]) >= 2
     inventory = ("--inventory", "inventory/example-homelab.yaml")
@@ -169,6 +200,8 @@ wiring.connect = lambda *_, **__: site_loader.connect(site_loader.HERE / {site!r
 """
 
 
+@pytest.mark.integration
+@pytest.mark.smoke
 @pytest.mark.parametrize("site", ["proxmox-9-zfs", "ubuntu-24.04-libvirt"])
 def test_released_checks_judge_a_site(version: str, site: str, tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text(CONNECT.format(site=site))
@@ -179,6 +212,8 @@ def test_released_checks_judge_a_site(version: str, site: str, tmp_path: Path) -
     assert [it for it in findings if "the check crashed" in it.problem] == []
 
 
+@pytest.mark.integration
+@pytest.mark.smoke
 def test_released_scenarios_pass_in_the_simulation(version: str, tmp_path: Path) -> None:
     inventory = ("--inventory", "inventory/rack.yaml")
     some = (
