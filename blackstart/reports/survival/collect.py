@@ -35,8 +35,10 @@ from blackstart.reports.survival.model import (
     ServiceOutcome,
     ServiceSurvivalRow,
     ServiceSurvivalTable,
+    importance,
 )
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
+from blackstart.reports.survival.providers import find_provider
 from blackstart.runtime.directories import VERIFIED, site_path
 
 
@@ -111,7 +113,10 @@ def _build(
         faults=(*(name for name in order if name in columns), *sorted(columns - {*order})),
         rows=tuple(
             ServiceSurvivalRow(
-                host=service.host, service=service.name, results=results.get(service, {})
+                host=service.host,
+                service=service.name,
+                results=results.get(service, {}),
+                provider=find_provider(service.name, current.get(service.host), inventory),
             )
             for service in sorted(services)
         ),
@@ -211,7 +216,7 @@ def _results_by_service(
             result = drills[index].result_for(service)
             cells[service][column].append(result.model_copy(update={"changed": changed}))
     return {
-        service: {column: tuple(sorted(cell, key=_importance)) for column, cell in own.items()}
+        service: {column: tuple(sorted(cell, key=importance)) for column, cell in own.items()}
         for service, own in cells.items()
     }
 
@@ -238,17 +243,6 @@ def _first_change(service: ServiceId, states: Sequence[Mapping[str, ObservedMach
     earlier = states[0][service.host]
     later = (machines[service.host] for machines in states[1:] if service.host in machines)
     return next(filter(None, (describe_change(service.name, earlier, own) for own in later)), "")
-
-
-def _importance(result: ServiceDrillResult) -> tuple[float, ...]:
-    """Sort failures first, then current results, those of the service itself, and recent ones."""
-    return (
-        result.outcome is not ServiceOutcome.FAILED,
-        result.outcome is not ServiceOutcome.TOLERATED,
-        bool(result.changed),
-        bool(result.target),
-        -result.started.timestamp(),
-    )
 
 
 def _notable_services(

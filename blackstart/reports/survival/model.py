@@ -22,7 +22,7 @@ class ServiceId(NamedTuple):
 
 
 class ServiceOutcome(StrEnum):
-    """What became of a service in one drill.
+    """What became of a service in one drill, from worst to best.
 
     A service has ``SURVIVED`` if it worked afterwards, but its outage was not measured. A
     ``TOLERATED`` one lost something that the inventory's ``tolerate:`` covers.
@@ -61,12 +61,30 @@ class ServiceDrillResult(Record):
         return values | {"strength": values["strength"]["values"], "old": bool(self.changed)}
 
 
+def importance(result: ServiceDrillResult) -> tuple[float, ...]:
+    """Return a sort key: failures first, then current results, direct ones, and recent ones."""
+    return (
+        result.outcome is not ServiceOutcome.FAILED,
+        result.outcome is not ServiceOutcome.TOLERATED,
+        bool(result.changed),
+        bool(result.target),
+        -result.started.timestamp(),
+    )
+
+
 class ServiceSurvivalRow(Record):
-    """A service with its results by fault, the most important first."""
+    """A service with its results by fault, the most important first.
+
+    Attributes:
+        provider: For a declared subject, the unit or container that listens on its port.
+        subjects: In a combined row, the declared subjects whose results it includes.
+    """
 
     host: str
     service: str
     results: dict[str, tuple[ServiceDrillResult, ...]]
+    provider: str = ""
+    subjects: tuple[str, ...] = ()
 
     @property
     def has_failure(self) -> bool:
@@ -92,6 +110,7 @@ class ServiceSurvivalTable(Record):
             {
                 "host": row.host,
                 "service": row.service,
+                "provider": row.provider or None,
                 "results": {
                     fault: [result.as_json() for result in row.results.get(fault, ())]
                     for fault in self.faults

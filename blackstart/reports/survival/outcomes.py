@@ -208,7 +208,7 @@ class DrillOutcomes:
             if row.result == "warning" or not f"{row.path}/".startswith(start):
                 continue
             item = f"{row.path}/".removeprefix(start).removesuffix("/")
-            owner = "" if machine.parent and item in ("", "boot") else _owner_of(machine, item)
+            owner = "" if machine.parent and item in ("", "boot") else owner_of_path(machine, item)
             if owner is not None and losses.get(owner) is not ServiceOutcome.FAILED:
                 losses[owner] = (
                     ServiceOutcome.TOLERATED if row.result == "tolerated" else ServiceOutcome.FAILED
@@ -244,7 +244,7 @@ def _side_effects(machine: ObservedMachine, evidence: Iterable[str]) -> Iterator
             yield machine.container_named(name) if engine in ("container", "podman") else name
 
 
-def _owner_of(machine: ObservedMachine, path: str) -> str | None:
+def owner_of_path(machine: ObservedMachine, path: str) -> str | None:
     """Return the service that a path of ``tolerate:`` belongs to, given without its host."""
     state, (part, _, item) = machine.state, path.partition("/")
     if part in ("units", "user_units"):

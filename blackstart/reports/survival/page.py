@@ -15,6 +15,7 @@ from blackstart.reports.survival.model import (
     ServiceSurvivalRow,
     ServiceSurvivalTable,
 )
+from blackstart.reports.survival.providers import combine_rows
 from blackstart.reports.titles import fault_title
 from blackstart.ui.web import paragraph
 
@@ -75,16 +76,15 @@ def add_survival(
         return
     heading = SubElement(parent, "h2", id=f"survival-{survival.site}")
     heading.text = f"{TITLE} ({survival.site})" if with_site else TITLE
-    paragraph(parent, _summarise(survival.rows), "faint")
+    rows = combine_rows(survival.rows)
+    paragraph(parent, _summarise(rows), "faint")
     region = {"class": "survival", "role": "region", "aria-label": TITLE, "tabindex": "0"}
     table = SubElement(SubElement(parent, "div", region), "table")
     head = SubElement(SubElement(table, "thead"), "tr")
     for title in ("Service", *map(fault_title, survival.faults)):
         SubElement(head, "th", scope="col").text = title
-    failed = {row.host for row in survival.rows if row.has_failure}
-    rows = sorted(
-        survival.rows, key=lambda row: (row.host not in failed, row.host, not row.has_failure)
-    )
+    failed = {row.host for row in rows if row.has_failure}
+    rows.sort(key=lambda row: (row.host not in failed, row.host, not row.has_failure))
     for host, own in groupby(rows, key=lambda row: row.host):
         body, span = SubElement(table, "tbody"), str(len(survival.faults) + 1)
         heading = SubElement(SubElement(body, "tr"), "th", scope="rowgroup", colspan=span)
@@ -98,7 +98,7 @@ def add_link(parent: Element, survival: ServiceSurvivalTable) -> None:
     """Add a line that summarises the table and links to it."""
     if not survival.is_empty:
         link = SubElement(SubElement(parent, "p"), "a", href=f"#survival-{survival.site}")
-        link.text, link.tail = TITLE, f" {_summarise(survival.rows)}"
+        link.text, link.tail = TITLE, f" {_summarise(combine_rows(survival.rows))}"
 
 
 def _summarise(rows: Sequence[ServiceSurvivalRow]) -> str:
@@ -107,7 +107,10 @@ def _summarise(rows: Sequence[ServiceSurvivalRow]) -> str:
 
 
 def _add_row(line: Element, row: ServiceSurvivalRow, faults: Sequence[str]) -> None:
-    SubElement(line, "th", scope="row").text = row.service.removesuffix(".service")
+    heading = SubElement(line, "th", scope="row")
+    heading.text = row.service.removesuffix(".service")
+    if row.subjects:
+        SubElement(heading, "small").text = ", ".join(row.subjects)
     for fault in faults:
         cell = SubElement(line, "td", {"data-of": fault_title(fault)})
         if results := row.results.get(fault):
