@@ -218,7 +218,9 @@ class DrillHostStates:
             if early_reads := self.timer.readings.get(name):
                 wait.postpone_first_read(early_reads[-1])
         while due_at := {
-            k: it.step.at for k, it in waits.items() if isinstance(it.step, PollAgainDecision)
+            name: wait.step.at
+            for name, wait in waits.items()
+            if isinstance(wait.step, PollAgainDecision)
         }:
             wake_at = max(min(due_at.values()), clock.monotonic())
             clock.sleep(max(wake_at - clock.monotonic(), 0.0))
@@ -294,8 +296,12 @@ class DrillHostStates:
         for name, record in self._records.items():
             if views is not None and record.before is not None:
                 machines |= states_by_machine(views.inventory, name, record.before)
-                own = record.before.clusters.value
-                clusters += (it for it in (own.clusters if own else ()) if it not in clusters)
+                report = record.before.clusters.value
+                clusters += (
+                    cluster
+                    for cluster in (report.clusters if report else ())
+                    if cluster not in clusters
+                )
         names = (*plan.blast_radius, *plan.nodes_down)
         down = {name.removeprefix("node/").removeprefix("guest/") for name in names}
         if views is not None:
@@ -335,10 +341,10 @@ class DrillHostStates:
         hosts = {
             name: {
                 when: state.model_dump(mode="json", exclude_defaults=True)
-                for when, state in (("before", it.before), ("after", it.after))
+                for when, state in (("before", record.before), ("after", record.after))
                 if state is not None
             }
-            for name, it in self._records.items()
+            for name, record in self._records.items()
         }
         if hosts:
             self.log.save(FILE, json.dumps({"format": FORMAT, "hosts": without_secrets(hosts)}))

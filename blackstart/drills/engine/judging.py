@@ -114,8 +114,8 @@ class InvariantEvaluator:
         comparable = partial(comparable_facts, self.site.inventory)
         while True:
             after = with_undeclared_guests_after(self.site, before, self.site.facts())
-            found = compare(comparable(before), comparable(after))
-            moving = [item.path for item in found if _may_settle(item, hosts)]
+            differences = compare(comparable(before), comparable(after))
+            moving = [item.path for item in differences if _may_settle(item, hosts)]
             moving = [path for path in moving if not is_start_of_guest(path, compared)]
             if not moving or clock.monotonic() >= deadline:
                 return after
@@ -156,10 +156,10 @@ class InvariantEvaluator:
     ) -> None:
         """Evaluate the invariants, the ``never_down`` groups, the hosts and all other changes."""
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
-        found = differences_after_drill(evidence)
-        noted = apply_tolerances(found, evidence.inventory.tolerate, today)
+        differences = differences_after_drill(evidence)
+        noted = apply_tolerances(differences, evidence.inventory.tolerate, today)
         judged = judge_hosts(evidence.inventory, hosts, today, twin=evidence.ran_on_twins)
-        noted += tuple(it for _, table in judged for it in _as_differences(table))
+        noted += tuple(difference for _, table in judged for difference in _as_differences(table))
         tables = [table for _, table in judged]
         for invariant in invariants:
             if isinstance(invariant, StateComparingInvariant):
@@ -182,10 +182,10 @@ class InvariantEvaluator:
                 )
                 results = judge_row(invariant, () if is_undeclared else results, compared)
             self.report_judgements(results)
-        for judgement in (it for judgements, _ in judged for it in judgements):
+        for judgement in (result for judgements, _ in judged for result in judgements):
             self._report_judgement(judgement)
-        for own in (never_all_down(), nothing_else_changed(today)):
-            for judgement in own.judge(evidence):
+        for builtin in (never_all_down(), nothing_else_changed(today)):
+            for judgement in builtin.judge(evidence):
                 self._report_judgement(judgement)
         for name, seconds in outages_outside_radius(evidence):
             reason = (

@@ -68,14 +68,16 @@ def with_undeclared_guests_before(
     inventory: Inventory, facts: SiteFacts, plans: Iterable[FaultPlan]
 ) -> SiteFacts:
     """Return the facts with the running undeclared guests of all nodes recorded."""
-    found = {key for plan in plans for key in plan.state_before.get(UNDECLARED, ())}
+    keys = {key for plan in plans for key in plan.state_before.get(UNDECLARED, ())}
     # The guests of other nodes must survive, too.
-    found |= {key for key, it in facts.undeclared_guests.items() if it.status.value == "running"}
-    seen = {
-        key: Observed[str](value=RUNS, source=_guest_list_source(inventory, key))
-        for key in sorted(found)
+    keys |= {
+        key for key, guest in facts.undeclared_guests.items() if guest.status.value == "running"
     }
-    return facts.model_copy(update={"undeclared_guest_states": seen})
+    states = {
+        key: Observed[str](value=RUNS, source=_guest_list_source(inventory, key))
+        for key in sorted(keys)
+    }
+    return facts.model_copy(update={"undeclared_guest_states": states})
 
 
 def with_undeclared_guests_after(
@@ -156,7 +158,9 @@ def wait_for_undeclared(
         return
 
     def poll_guests_running() -> bool | None:
-        down = [key for key, it in _read_guest_states(site, awaited).items() if it.value == DOWN]
+        down = [
+            key for key, state in _read_guest_states(site, awaited).items() if state.value == DOWN
+        ]
         if down:
             tell(f"undeclared guests to start again (not in the inventory): {', '.join(down)}")
         nodes = dict.fromkeys(_split_guest_key(key)[0] for key in down)

@@ -88,7 +88,8 @@ class AddressesStableInvariant(PerTargetInvariant[Guest | NodeNic]):
     ) -> str:
         """Compare a guest's address across all sources, reporting both sides of any mismatch."""
         before, after = (
-            without_virtual(evidence.inventory, it) for it in (evidence.before, evidence.after)
+            without_virtual(evidence.inventory, facts)
+            for facts in (evidence.before, evidence.after)
         )
         was = self._check_addresses_before(findings, before, name, guest)
         now = self._check_addresses_after(findings, after, (name, guest), was)
@@ -171,7 +172,9 @@ class AddressesStableInvariant(PerTargetInvariant[Guest | NodeNic]):
             for name in guest.names
             if dns is not None
             and name in dns.names
-            and any(it.version == guest.address.version for it in dns.names[name].addresses)
+            and any(
+                address.version == guest.address.version for address in dns.names[name].addresses
+            )
         ]
         for name in declared:
             for server in dns.servers if dns is not None else ():
@@ -207,12 +210,12 @@ class AddressesStableInvariant(PerTargetInvariant[Guest | NodeNic]):
         self, findings: TargetFindingCollector, before: SiteFacts, key: str, now: tuple[str, ...]
     ) -> None:
         """Report a failure if the guest's certificate does not cover its new address."""
-        seen = before.certificates.get(key)
-        carried = seen.addresses.value if seen is not None else None
-        if seen is not None and carried is not None and not set(carried) & set(now):
+        certificate = before.certificates.get(key)
+        carried = certificate.addresses.value if certificate is not None else None
+        if certificate is not None and carried is not None and not set(carried) & set(now):
             findings.failed(
-                f"certificate {key} is for {format_addresses(carried)} ({seen.addresses.source}), "
-                f"not for {format_addresses(now)}"
+                f"certificate {key} is for {format_addresses(carried)} "
+                f"({certificate.addresses.source}), not for {format_addresses(now)}"
             )
 
     def _check_certificate(
@@ -224,20 +227,24 @@ class AddressesStableInvariant(PerTargetInvariant[Guest | NodeNic]):
         after: bool,
     ) -> None:
         key, guest = endpoint
-        seen = facts.certificates.get(key)
+        certificate = facts.certificates.get(key)
         read = findings.after if after else findings.before
         wrong = findings.failed if after else findings.record_preexisting_problem
-        carried = read(seen.addresses if seen else None, f"the addresses in certificate {key}")
-        verified = read(seen.verified if seen else None, f"the validity of certificate {key}")
+        carried = read(
+            certificate.addresses if certificate else None, f"the addresses in certificate {key}"
+        )
+        verified = read(
+            certificate.verified if certificate else None, f"the validity of certificate {key}"
+        )
         when = "" if after else " before the fault"
-        if carried is not None and seen is not None and str(guest.address) not in carried:
+        if carried is not None and certificate is not None and str(guest.address) not in carried:
             wrong(
                 f"certificate {key} is for {format_addresses(carried)}{when} "
-                f"({seen.addresses.source}); "
+                f"({certificate.addresses.source}); "
                 f"the inventory declares {guest.address}"
             )
-        elif verified is False and seen is not None:
-            wrong(f"certificate {key} failed verification{when} ({seen.verified.source})")
+        elif verified is False and certificate is not None:
+            wrong(f"certificate {key} failed verification{when} ({certificate.verified.source})")
 
 
 def _node_addresses(facts: SiteFacts, name: str) -> Observed[tuple[str, ...]] | None:
@@ -256,9 +263,11 @@ def _declared_nic_addresses(
     interfaces: dict[str, tuple[str, ...]], guest: Guest
 ) -> tuple[str, ...]:
     """Return the addresses of the guest's NIC that are in the declared address's family."""
-    cards = interfaces.items()
-    found = [item for key, items in cards if key.lower() == guest.mac for item in items]
-    return same_family_addresses((address.partition("/")[0] for address in found), guest.address)
+    nics = interfaces.items()
+    addresses = [item for key, items in nics if key.lower() == guest.mac for item in items]
+    return same_family_addresses(
+        (address.partition("/")[0] for address in addresses), guest.address
+    )
 
 
 def addresses_stable() -> AddressesStableInvariant:

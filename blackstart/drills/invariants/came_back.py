@@ -123,24 +123,26 @@ def _judge_result(
     result = result.with_warnings_for_login(inventory)
     results = result.brief_results(Verdict.UNPROVEN if twin else Verdict.FAIL)
     if results:
-        own = [
+        judgements = [
             replace(item, reason=item.reason + describe_symptoms(symptoms.get(item.path, ())))
             for item in results
             if (cluster_wide_item(item.path) or item.path) not in reported
         ]
-        failed = (item.path for item in own if item.verdict is Verdict.FAIL)
+        failed = (item.path for item in judgements if item.verdict is Verdict.FAIL)
         reported.update(filter(None, map(cluster_wide_item, failed)))
         changes = tuple(f"changed: {text}" for text in result.named_changes)
-        own[:1] = [replace(item, evidence=(*item.evidence, *changes)) for item in own[:1]]
-        return [_judge_item(inventory, host, item) for item in own], result.table
+        judgements[:1] = [
+            replace(item, evidence=(*item.evidence, *changes)) for item in judgements[:1]
+        ]
+        return [_judge_item(inventory, host, item) for item in judgements], result.table
     passed = _judgement(
         host,
         Verdict.PASS,
         "; ".join(
             (result.describe_pass(inventory.compare), *result.changes.moves, *result.named_changes)
         ),
-        *(f"warning: {it.text_with_fix}" for it in result.warnings if it.fix),
-        *(f"not compared: {it}" for it in result.uncompared),
+        *(f"warning: {warning.text_with_fix}" for warning in result.warnings if warning.fix),
+        *(f"not compared: {gap}" for gap in result.uncompared),
     )
     return [passed], result.table
 
@@ -175,7 +177,7 @@ def judge_unreadable(
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:
         reason = f"the login worked before the fault, and now fails: {error}"
-        reason += "".join(f"; {it}" for it in record.lockout_risks[:3])
+        reason += "".join(f"; {risk}" for risk in record.lockout_risks[:3])
         if files := edited_access_files(record.before):
             reason += f"; edited since the previous boot: {join_first_names(files, 4)}"
         is_lost = bool(record.error) and not twin

@@ -68,12 +68,15 @@ class DnsResolutionInvariant(PerTargetInvariant[NameServer]):
         """Check every declared name on one DNS server, and the server's recovery time."""
         dns = evidence.inventory.dns
         assert dns is not None
-        for asked, declared in dns.names.items():
+        for query, declared in dns.names.items():
             addresses = {str(address) for address in declared.addresses}
-            self._check_name(findings, evidence, (name, asked), addresses)
-        seen = check_recovery_budget(findings, evidence, subject("dns", name), server.budget)
-        warnings = [self._check_ipv6_records(findings, evidence, name, it) for it in dns.names]
-        took = describe_slowest_recovery(seen, server.budget)
+            self._check_name(findings, evidence, (name, query), addresses)
+        recovery = check_recovery_budget(findings, evidence, subject("dns", name), server.budget)
+        warnings = [
+            self._check_ipv6_records(findings, evidence, name, query_name)
+            for query_name in dns.names
+        ]
+        took = describe_slowest_recovery(recovery, server.budget)
         of_maas = _check_maas_names(findings, evidence)
         parts = (f"{len(dns.names)} names resolve", of_maas, took, *warnings)
         return "; ".join(filter(None, parts))
@@ -104,10 +107,10 @@ class DnsResolutionInvariant(PerTargetInvariant[NameServer]):
         self,
         findings: TargetFindingCollector,
         evidence: DrillEvidence,
-        asked: tuple[str, str],
+        question: tuple[str, str],
         right: set[str],
     ) -> None:
-        server, name = asked
+        server, name = question
         was_seen = _dns_answer(evidence.before, server, name)
         was = was_seen.value if was_seen is not None and was_seen.known else None
         if was_seen is None or was is None:
@@ -123,12 +126,12 @@ class DnsResolutionInvariant(PerTargetInvariant[NameServer]):
                 f"inventory declares {format_addresses(right)}"
             )
             return
-        seen = _dns_answer(evidence.after, server, name)
-        now = findings.after(seen, f"the answer of DNS server {server} for {name}")
-        if seen is not None and now is not None and set(now) != right:
+        response = _dns_answer(evidence.after, server, name)
+        now = findings.after(response, f"the answer of DNS server {server} for {name}")
+        if response is not None and now is not None and set(now) != right:
             before = format_addresses(was) if was is not None else "unknown"
             findings.failed(
-                f"{server} resolves {name} to {format_addresses(now)} ({seen.source}); before "
+                f"{server} resolves {name} to {format_addresses(now)} ({response.source}); before "
                 "the fault: "
                 f"{before}"
             )

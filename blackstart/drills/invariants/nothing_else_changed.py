@@ -41,9 +41,11 @@ class NoOtherChangesInvariant:
         """Return a single judgement for the whole site."""
         inventory = evidence.inventory
         findings = TargetFindingCollector(self.name, inventory.site)
-        found = differences_after_drill(evidence)
-        found = tuple(item for item in found if not _is_inside_stopped_guest(item.path, inventory))
-        for item in unexpected_differences(found, inventory.tolerate, self.today):
+        differences = differences_after_drill(evidence)
+        differences = tuple(
+            item for item in differences if not _is_inside_stopped_guest(item.path, inventory)
+        )
+        for item in unexpected_differences(differences, inventory.tolerate, self.today):
             findings.failed(
                 f"{item}{_fix_hint(item)}{self._expired_tolerance_hint(item, inventory)}"
             )
@@ -54,7 +56,7 @@ class NoOtherChangesInvariant:
                 findings.seen(f"could not be read: {line}")
             elif not _is_inside_stopped_guest(path, inventory):
                 findings.unproven(line)
-        declared = [item for item in found if item.klass != "volatile" and not item.unread]
+        declared = [item for item in differences if item.klass != "volatile" and not item.unread]
         for item in declared:
             findings.seen(f"{item.klass}: {item}")
         good = f"no unexpected changes (expected or tolerated changes: {len(declared)})"
@@ -94,9 +96,11 @@ def differences_after_drill(evidence: DrillEvidence) -> tuple[FactDifference, ..
         comparable_facts(evidence.inventory, facts) for facts in (evidence.before, evidence.after)
     )
     rebooted = rebooted_hosts(evidence)
-    found = compare(was, now, rebooted=rebooted, filled=hosts_with_expected_oom_kill(evidence))
+    differences = compare(
+        was, now, rebooted=rebooted, filled=hosts_with_expected_oom_kill(evidence)
+    )
     for host in sorted((was.hosts.keys() & now.hosts.keys()) - evidence.compared_hosts):
-        found += tuple(host_differences(host, was.hosts[host], now.hosts[host]))
+        differences += tuple(host_differences(host, was.hosts[host], now.hosts[host]))
     # ``came-back`` judges these, and knows which of their changes are harmless.
     judged = (
         *(f"hosts/{host}/system_state" for host in evidence.compared_hosts),
@@ -104,7 +108,7 @@ def differences_after_drill(evidence: DrillEvidence) -> tuple[FactDifference, ..
     )
     return tuple(
         difference
-        for difference in found
+        for difference in differences
         if not difference.path.startswith(judged)
         and not is_start_of_guest(difference.path, evidence.compared_guests)
     )

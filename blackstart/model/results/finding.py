@@ -218,7 +218,7 @@ class Finding(RecordWithFix):
             return None
         entries = valid_acceptances(accept, self.key, today)
         if self.items and all(item in entries for item in self.items):
-            return min((entries[item] for item in self.items), key=lambda it: it.until)
+            return min((entries[item] for item in self.items), key=lambda entry: entry.until)
         if self.origin is FindingOrigin.UPGRADE and _FORMERLY_OTHER.match(self.path or ""):
             entries = valid_acceptances(accept, (_OTHER_SUBJECTS, self.target), today) | entries
         return entries.get(None)
@@ -240,11 +240,13 @@ def valid_acceptances(
     accept: Iterable[Acceptance], key: tuple[str, str], today: date
 ) -> dict[str | None, Acceptance]:
     """Return the unexpired entries for a check and target, by item."""
-    valid = [it for it in accept if (it.check, it.target) == key and it.until >= today]
-    return {it.item: it for it in reversed(valid)}
+    valid = [
+        entry for entry in accept if (entry.check, entry.target) == key and entry.until >= today
+    ]
+    return {entry.item: entry for entry in reversed(valid)}
 
 
-def deduplicate_findings(found: Iterable[Finding]) -> tuple[Finding, ...]:
+def deduplicate_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Remove duplicate findings of the same check and target.
 
     Duplicates arise when a custom check has the name of a built-in one, often as an old copy of it.
@@ -252,7 +254,7 @@ def deduplicate_findings(found: Iterable[Finding]) -> tuple[Finding, ...]:
     duplicates passed too.
     """
     kept: dict[tuple[str, str], list[Finding]] = {}
-    for finding in sorted(found, key=lambda item: item.own is not None):
+    for finding in sorted(findings, key=lambda item: item.own is not None):
         kept.setdefault(finding.key, []).append(finding)
     return tuple(item for same in kept.values() for item in _distinct_findings(same))
 

@@ -37,10 +37,10 @@ class Verdict(StrEnum):
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
     """Return the worst verdict: fail, then unproven, then pass; unproven if there are none."""
-    seen = set(verdicts)
-    if Verdict.FAIL in seen:
+    distinct = set(verdicts)
+    if Verdict.FAIL in distinct:
         return Verdict.FAIL
-    if seen == {Verdict.PASS}:
+    if distinct == {Verdict.PASS}:
         return Verdict.PASS
     return Verdict.UNPROVEN
 

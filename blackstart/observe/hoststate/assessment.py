@@ -98,7 +98,7 @@ class CauseWithRegressions:
         noun = "paths" if self.other_paths else "path"
         paths = ", ".join(f"'{path}'" for path in (self.path, *self.other_paths))
         return (
-            *(f"{_relation(it, self.problem)}: {it.text}" for it in self.consequences),
+            *(f"{_relation(item, self.problem)}: {item.text}" for item in self.consequences),
             *(f"log: {line}" for line in self.log[-EVIDENCE_LINES:]),
             f"if it is intended, add to `tolerate:` the {noun} {paths}",
         )
@@ -148,7 +148,7 @@ class RecoveryAssessment:
     @property
     def owners(self) -> list[str]:
         """Return the units and containers whose logs may explain the losses, for ``read_logs``."""
-        return [*dict.fromkeys(owner_of(it.problem) for it in self.losses)]
+        return [*dict.fromkeys(owner_of(loss.problem) for loss in self.losses)]
 
     @property
     def named_changes(self) -> tuple[str, ...]:
@@ -272,7 +272,7 @@ class RecoveryAssessment:
     @property
     def uncompared(self) -> tuple[str, ...]:
         """Return everything that was not compared, each with the reason."""
-        return (*self.changes.uncompared, *(it.text for it in self.changes.unread))
+        return (*self.changes.uncompared, *(problem.text for problem in self.changes.unread))
 
     def describe_pass(self, options: Comparing) -> str:
         """Return what came back, and what the inventory or the host has excluded."""
@@ -295,9 +295,15 @@ class RecoveryAssessment:
         rows = []
         for loss in self.losses:
             rows.append(self._row("lost", loss.problem, loss.explanation))
-            rows += [self._row("consequence", it, it.text) for it in loss.consequences]
-        rows += [self._row("warning", it, it.text_with_fix) for it in self.warnings if it.fix]
-        rows += [self._row("tolerated", it, reason) for it, reason in self.tolerated]
+            rows += [
+                self._row("consequence", problem, problem.text) for problem in loss.consequences
+            ]
+        rows += [
+            self._row("warning", warning, warning.text_with_fix)
+            for warning in self.warnings
+            if warning.fix
+        ]
+        rows += [self._row("tolerated", problem, reason) for problem, reason in self.tolerated]
         return HostStateDiff(
             host=self.host,
             compared=self.changes.describe_compared,
@@ -441,19 +447,21 @@ def assess(  # noqa: PLR0913
                 remaining.append(problem)
     losses = (
         CauseWithRegressions(
-            problem=_with_finality(it.problem, before, changes),
-            consequences=tuple(with_error_text(other, before, after) for other in it.consequences),
-            path=path_of(host, it.problem),
-            explanation=explain(it.problem, (), before, after),
-            is_pending=it.problem in changes.pending,
-            expired=find_tolerance(host, it.problem, tolerate, today),
+            problem=_with_finality(group.problem, before, changes),
+            consequences=tuple(
+                with_error_text(other, before, after) for other in group.consequences
+            ),
+            path=path_of(host, group.problem),
+            explanation=explain(group.problem, (), before, after),
+            is_pending=group.problem in changes.pending,
+            expired=find_tolerance(host, group.problem, tolerate, today),
             other_paths=tuple(
                 path_of(host, other)
-                for other in it.consequences
-                if other.part in _PROCESSES or _is_peer_port(other, it.problem)
+                for other in group.consequences
+                if other.part in _PROCESSES or _is_peer_port(other, group.problem)
             ),
         )
-        for it in group_by_cause(remaining, before)
+        for group in group_by_cause(remaining, before)
     )
     optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units", "containers")
     return RecoveryAssessment(
@@ -463,10 +471,14 @@ def assess(  # noqa: PLR0913
         changes=changes,
         losses=tuple(losses),
         unread=tuple(
-            it for it in changes.unread if it.part not in optional and not valid_entry(it)
+            problem
+            for problem in changes.unread
+            if problem.part not in optional and not valid_entry(problem)
         ),
         warnings=tuple(
-            with_error_text(it, before, after) for it in changes.warnings if not valid_entry(it)
+            with_error_text(warning, before, after)
+            for warning in changes.warnings
+            if not valid_entry(warning)
         ),
         tolerated=tuple(tolerated),
         peers=rules.peers if rules else {},

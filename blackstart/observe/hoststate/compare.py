@@ -50,7 +50,7 @@ def compare(
     """Compare two states: what was lost, what changed, and what could not be determined."""
     comparison = HostStateChangesBuilder(before, after, rules or StateComparisonOptions())
     compare_guests(comparison, compare)
-    parts = [(it, getattr(before, it.name), getattr(after, it.name)) for it in SUBJECTS]
+    parts = [(topic, getattr(before, topic.name), getattr(after, topic.name)) for topic in SUBJECTS]
     parts += [
         (custom_subject(name), old, after.custom.get(name, NOT_READ.as_part("")))
         for name, old in before.custom.items()
@@ -86,7 +86,7 @@ def compare(
         )
 
     def steady(problems: Iterable[StateRegression]) -> tuple[StateRegression, ...]:
-        return tuple(it for it in problems if it.key not in before.varying)
+        return tuple(problem for problem in problems if problem.key not in before.varying)
 
     return HostStateChanges(
         **comparison.fields,
@@ -129,8 +129,10 @@ def without_variation(first: HostState, second: HostState) -> HostState:
     is still compared.
     """
     changes = compare(first, second)
-    varying = {it.key for it in (*changes.lost, *changes.warnings)}
-    varying |= {it.key for it in compare(second, first).lost if it.part in _FLUCTUATING}
+    varying = {problem.key for problem in (*changes.lost, *changes.warnings)}
+    varying |= {
+        problem.key for problem in compare(second, first).lost if problem.part in _FLUCTUATING
+    }
     return second.model_copy(update={"varying": tuple(sorted(varying))})
 
 

@@ -153,7 +153,10 @@ def certain_losses(samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy
         key
         for key, status in samples[-1].problems.items()
         if status is RecoveryPendingReason.FINAL
-        or sum(own.began + own.idle_s.get(key, -inf) > policy.deadline for own in samples[-2:]) == 2
+        or sum(
+            sample.began + sample.idle_s.get(key, -inf) > policy.deadline for sample in samples[-2:]
+        )
+        == 2
     }
 
 

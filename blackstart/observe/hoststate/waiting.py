@@ -171,7 +171,9 @@ class HostRecoveryWaiter:
         if isinstance(self.outcome, DriverError):
             return f"a login to {host}{left}: {self.outcome}"
         certain = certain_losses(self.samples, self.policy)
-        if awaited := [own for own, _ in self.outcome.awaited if own.key not in certain]:
+        if awaited := [
+            problem for problem, _ in self.outcome.awaited if problem.key not in certain
+        ]:
             items = dict.fromkeys(owner_of(problem) or problem.key for problem in awaited)
             return f"{join_first_names(items, 3)} on {host}{left}: {awaited[0].text}"
         if certain:

@@ -41,7 +41,7 @@ def started_late(before: HostState, after: HostState, budget_s: float) -> tuple[
 def judge_boot(  # noqa: PLR0913 - a keyword each
     result: RecoveryAssessment,
     boot: CurrentBoot,
-    good: PreRebootBaseline,
+    baseline: PreRebootBaseline,
     *,
     clean: bool | None,
     has_older_loss: bool,
@@ -55,7 +55,7 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
     warnings = _warnings_by_service(
         [warning for warning in result.warnings if owner_of(warning) not in lost - {""}]
     )
-    stops = _name_briefly("stopped or removed on purpose", deliberate_stops(result, good))
+    stops = _name_briefly("stopped or removed on purpose", deliberate_stops(result, baseline))
     older = "what an earlier reboot lost is still missing" if has_older_loss else ""
     later = "started or restarted later, so not proven: "
     parts = [
@@ -74,7 +74,7 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
     brief = [event, *result.changes.moves, join_first_names(result.named_changes, 2), stops, older]
     if late:
         brief.append(later + join_first_names(late, 3))
-    age = format_age(min(good.snapshot.at, boot.at), boot.at).removesuffix(" ago")
+    age = format_age(min(baseline.snapshot.at, boot.at), boot.at).removesuffix(" ago")
     age = age.replace("just now", "less than a minute")
     method = f" (observed; the earlier state was {age} old)"
     verdict = Verdict.UNPROVEN if result.unread or not result.changes.compared else Verdict.PASS
@@ -82,7 +82,7 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
         host=result.host,
         boot_id=boot.id,
         at=boot.at,
-        state_at=good.snapshot.at,
+        state_at=baseline.snapshot.at,
         verdict=Verdict.FAIL if result.losses or has_older_loss else verdict,
         summary="; ".join(filter(None, parts)) + method,
         brief="; ".join(filter(None, brief)) + method,

@@ -84,7 +84,7 @@ class DrilledHostStates:
             return memory
         if memory.at is None or memory.at < self.before.at:
             memory = memory.in_boot(self.before.boot_id)
-        update: dict[str, object] = {"at": ended, "good": tuple(self._good_states(memory))}
+        update: dict[str, object] = {"at": ended, "good": tuple(self._baselines(memory))}
         plan = memory.valid_plan(latest.at)
         if plan is None or plan.boot_id != latest.boot_id:  # ``--after`` needs that of ``--before``
             names = service_names(latest.state)
@@ -99,30 +99,32 @@ class DrilledHostStates:
     def _compare(self, before: HostState, after: HostState) -> RecoveryAssessment:
         return assess_in_place(self.inventory, self.name, before, after, self.before.at.date())
 
-    def _good_states(self, memory: StoredHostRecord) -> Iterator[PreRebootBaseline]:
+    def _baselines(self, memory: StoredHostRecord) -> Iterator[PreRebootBaseline]:
         """Yield what remains to be judged: of earlier reboots, and then of the drill's own."""
-        for good in memory.good:
-            if good.missing is None:
-                yield from self._narrowed(good)
-            elif good.missing:
-                yield good.without_confirmation()
+        for baseline in memory.good:
+            if not baseline.is_judged:
+                yield from self._narrowed(baseline)
+            elif baseline.missing:
+                yield baseline.without_confirmation()
         if self.boot is not None and self.after is not None:
             result = self._compare(self.before.state, self.after.state)
             lost = {key for loss in result.losses for key in loss.keys}  # these have findings
             confirm_at = self.boot.at + CONFIRM_AFTER
-            good = PreRebootBaseline(snapshot=self.before, confirm_at=confirm_at, is_of_drill=True)
-            if kept := state_to_keep(good, replace(result, losses=()), self.after.at):
+            baseline = PreRebootBaseline(
+                snapshot=self.before, confirm_at=confirm_at, is_of_drill=True
+            )
+            if kept := state_to_keep(baseline, replace(result, losses=()), self.after.at):
                 yield kept.model_copy(update={"returned": tuple(sorted({*kept.returned} - lost))})
 
-    def _narrowed(self, good: PreRebootBaseline) -> Iterator[PreRebootBaseline]:
+    def _narrowed(self, baseline: PreRebootBaseline) -> Iterator[PreRebootBaseline]:
         """Limit a reboot that no run has judged to what was missing when the drill began."""
-        result = self._compare(good.snapshot.state, self.before.state)
+        result = self._compare(baseline.snapshot.state, self.before.state)
         suspects = {key for loss in result.losses for key in loss.keys}
         suspects |= {problem.key for problem in result.unread if not problem.final}
-        if good.suspects is not None:
-            suspects &= {*good.suspects}
+        if baseline.suspects is not None:
+            suspects &= {*baseline.suspects}
         if suspects or self.boot is None:
-            yield good.model_copy(update={"suspects": tuple(sorted(suspects))})
+            yield baseline.model_copy(update={"suspects": tuple(sorted(suspects))})
 
 
 def drilled_hosts(

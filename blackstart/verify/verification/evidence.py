@@ -77,46 +77,54 @@ def running_items(state: HostState) -> set[str]:
     """Return the names of the units, mount points and containers that are up."""
     units = state.units.value.units if state.units.value else {}
     return {
-        *(name for name, it in units.items() if it.is_up and it.file != "transient"),
+        *(name for name, unit in units.items() if unit.is_up and unit.file != "transient"),
         *(state.mounts.value or ()),
-        *(it.name for it in (state.containers.value or {}).values() if it.status == "running"),
-        *(it.name for it in (state.engines.value or {}).values()),
+        *(
+            container.name
+            for container in (state.containers.value or {}).values()
+            if container.status == "running"
+        ),
+        *(container.name for container in (state.engines.value or {}).values()),
     }
 
 
 def apply_evidence(
-    book: FindingStore, evidence: VerifyEvidence, inventory: Inventory, drills: Path
+    store: FindingStore, evidence: VerifyEvidence, inventory: Inventory, drills: Path
 ) -> FindingStore:
     """Return the record with the observations of one run added."""
-    known = {(it.host, it.boot_id) for it in book.boots}
+    known = {(boot.host, boot.boot_id) for boot in store.boots}
     judge = _EvidenceEvaluator(evidence, inventory, drills, known)
-    book = book.model_copy(update={"findings": tuple(map(judge.with_reading, book.findings))})
+    store = store.model_copy(update={"findings": tuple(map(judge.with_reading, store.findings))})
     if not evidence.of_verify:
         # The drill's journal has its verdicts, also on a boot that another run saw meanwhile.
-        own = {(boot.host, boot.boot_id) for boot in evidence.boots.values()}
-        others = tuple(boot for boot in book.boots if (boot.host, boot.boot_id) not in own)
-        findings = tuple(map(judge.close_if_disproved, book.findings))
-        return book.model_copy(update={"findings": findings, "boots": others})
-    earlier = _by_check(book.open_findings)
+        drilled = {(boot.host, boot.boot_id) for boot in evidence.boots.values()}
+        others = tuple(boot for boot in store.boots if (boot.host, boot.boot_id) not in drilled)
+        findings = tuple(map(judge.close_if_disproved, store.findings))
+        return store.model_copy(update={"findings": findings, "boots": others})
+    earlier = _by_check(store.open_findings)
     run = run_of_verify(map(_as_tracked, evidence.findings), evidence.at, whole=evidence.whole)
-    results = {key: judge.qualify(key, it, earlier.get(key)) for key, it in run.said.items()}
-    findings = apply_runs(book.findings, [replace(run, said=results, whole=False)])
-    warnings = (own for item in _by_check(findings).values() for own in judge.newly_hidden(item))
+    results = {
+        key: judge.qualify(key, result, earlier.get(key)) for key, result in run.said.items()
+    }
+    findings = apply_runs(store.findings, [replace(run, said=results, whole=False)])
+    warnings = (
+        warning for item in _by_check(findings).values() for warning in judge.newly_hidden(item)
+    )
     results |= run_of_verify(warnings, evidence.at).said
     findings = apply_runs(findings, [replace(run, said=results)])
-    boots = {(boot.host, boot.boot_id): boot for boot in (*book.boots, *evidence.boots.values())}
+    boots = {(boot.host, boot.boot_id): boot for boot in (*store.boots, *evidence.boots.values())}
     survived = {
         host: ToleratedBootDelays(at=evidence.at, services=test.survived_without_warning)
         for host, test in evidence.races.items()
         if (RACES, host) in results and (test.survived or test.confirmed)
     }
     update = {
-        "survived": book.survived | survived,
+        "survived": store.survived | survived,
         "findings": tuple(map(judge.close_if_disproved, findings)),
         "boots": tuple(boots.values())[-MAX_BOOTS:],
-        "verified": max(evidence.at, book.verified or evidence.at),
+        "verified": max(evidence.at, store.verified or evidence.at),
     }
-    return book.model_copy(update=update)
+    return store.model_copy(update=update)
 
 
 def _by_check(findings: Iterable[TrackedFinding]) -> dict[tuple[str, str], TrackedFinding]:
@@ -141,9 +149,9 @@ def _as_tracked(finding: Finding) -> Finding:
 def _parts_of(results: Iterable[Finding]) -> dict[str, str]:
     """Return the items of failures, or else their clauses, keyed by what identifies each."""
     parts: dict[str, str] = {}
-    for it in results:
-        clauses = {mask_measurements(text): text for text in it.problem.split("; ")}
-        parts |= {item: item for item in it.items} or clauses
+    for finding in results:
+        clauses = {mask_measurements(text): text for text in finding.problem.split("; ")}
+        parts |= {item: item for item in finding.items} or clauses
     return parts
 
 
@@ -196,7 +204,7 @@ class _EvidenceEvaluator:
         update["declared_in"] = declaring_section(self.inventory, key[1]) if failed else ""
         missing = self._missing_items(earlier) if earlier else []
         update["running"] = tuple(sorted({*missing, *(named & running if is_forecast else ())}))
-        gone = [it for it in missing if it not in named]
+        gone = [name for name in missing if name not in named]
         if earlier and gone and state and not state.unread and not earlier.results[0].is_of_twin:
             vanished = earlier.results[0].model_copy(
                 update={
@@ -230,15 +238,19 @@ class _EvidenceEvaluator:
         accepted = self._acceptances(item.key[1:])
         present = {*(running_items(state) if state else ()), *accepted}
         present.update(self.evidence.accepted.get(item.target, ()))
-        return [] if None in accepted else [it for it in item.details.running if it not in present]
+        return (
+            []
+            if None in accepted
+            else [name for name in item.details.running if name not in present]
+        )
 
     def _has_loss(self, host: str) -> bool:
         return any(
-            it.verdict is not Verdict.PASS
-            and it.severity is Severity.CRITICAL
-            and not it.accepted_by(self.inventory.accept, self.evidence.at.date())
-            for it in self.evidence.findings
-            if it.key == (CAME_BACK, host)
+            finding.verdict is not Verdict.PASS
+            and finding.severity is Severity.CRITICAL
+            and not finding.accepted_by(self.inventory.accept, self.evidence.at.date())
+            for finding in self.evidence.findings
+            if finding.key == (CAME_BACK, host)
         )
 
     def _may_explain_loss(self, item: TrackedFinding) -> bool:
@@ -260,9 +272,9 @@ class _EvidenceEvaluator:
             return tuple(parts)
         if earlier.details.known is None:  # format 1 has only the text
             return tuple(
-                k
-                for k, it in parts.items()
-                if mask_measurements(it) in mask_measurements(earlier.problem)
+                identity
+                for identity, text in parts.items()
+                if mask_measurements(text) in mask_measurements(earlier.problem)
             )
         known = earlier.details.known
         if any(result.items for result in earlier.results):
@@ -281,7 +293,9 @@ class _EvidenceEvaluator:
         accepted, known = self._acceptances(item.key[1:]), item.details.known
         if item.closed is not None or known is None or None not in accepted:
             return
-        if new := [it for k, it in _parts_of(item.results).items() if k not in {*known, *accepted}]:
+        if new := [
+            text for key, text in _parts_of(item.results).items() if key not in {*known, *accepted}
+        ]:
             yield Finding(
                 check=NEWLY_HIDDEN,
                 target=item.target,
@@ -336,7 +350,7 @@ class _EvidenceEvaluator:
             return item.closed_at(self.evidence.at, VERIFY)
         if item.source == VERIFY:
             applies = item.results[0].is_of_twin and not self._missing_items(item)
-            needs_power_cut = any(it.harms for it in item.results)
+            needs_power_cut = any(result.harms for result in item.results)
         else:
             host = details.targets[0] if details.targets else ""
             applies = not self._needs_drill(item) and self._is_repeated_by_boot(item, host)
@@ -353,8 +367,12 @@ class _EvidenceEvaluator:
             and not _affects_any(item, boot.started_later)
         ):
             return item.closed_at(self.evidence.at, boot.drill or "an observed reboot")
-        twin = [it for it in self.evidence.findings if it.is_of_twin and it.target == host]
-        verdicts = {it.verdict for it in twin if it.severity is Severity.CRITICAL}
+        twin = [
+            finding
+            for finding in self.evidence.findings
+            if finding.is_of_twin and finding.target == host
+        ]
+        verdicts = {finding.verdict for finding in twin if finding.severity is Severity.CRITICAL}
         if item.source != VERIFY and item.claim in _COMPARING and verdicts == {Verdict.PASS}:
             return item.closed_at(self.evidence.at, "a twin")
         return item
@@ -370,9 +388,9 @@ class _EvidenceEvaluator:
     def _is_reachable_again(self, item: TrackedFinding) -> bool:
         """Return whether a host that ``--after reboot`` could not reach had not rebooted at all."""
         key = (CAME_BACK, item.target)
-        if item.key != (VERIFY, *key) or any(it.items for it in item.results):
+        if item.key != (VERIFY, *key) or any(result.items for result in item.results):
             return False
-        is_judged = any(it.key == key for it in self.evidence.findings)
+        is_judged = any(finding.key == key for finding in self.evidence.findings)
         return item.target in self.evidence.observed and not is_judged
 
     def _is_new(self, boot: ObservedBoot) -> bool:
@@ -390,5 +408,7 @@ class _EvidenceEvaluator:
             return False
         if item.target == host:
             return not is_still_lost(self.drills, item, state)
-        passed = (it.key for it in self.evidence.findings if it.verdict is Verdict.PASS)
+        passed = (
+            finding.key for finding in self.evidence.findings if finding.verdict is Verdict.PASS
+        )
         return (SERVICE_ANSWERS, item.target) in passed

@@ -23,7 +23,7 @@ CONFIRM_AFTER = timedelta(minutes=30)
 CONFIRMING_RUN = timedelta(minutes=5)
 """How long the watch may take to read a host once that time is over."""
 UNREAD_FOR = timedelta(days=7)
-"""How long a good state is kept only because a part of the host cannot be read."""
+"""How long a baseline is kept only because a part of the host cannot be read."""
 
 
 def path_of_key(host: str, key: str) -> str:
@@ -32,19 +32,23 @@ def path_of_key(host: str, key: str) -> str:
     return path_of(host, StateRegression(part=part, text="", subject=subject))
 
 
-def of_that_reboot(
-    result: RecoveryAssessment, good: PreRebootBaseline, now: datetime
+def without_later_changes(
+    result: RecoveryAssessment, baseline: PreRebootBaseline, now: datetime
 ) -> RecoveryAssessment:
-    """Remove what came back from a judged reboot and was changed later."""
-    if good.missing is None:
-        if good.suspects is None:
+    """Remove the losses of items that came back from a judged reboot, and were changed later."""
+    if not baseline.is_judged:
+        if baseline.suspects is None:
             return result
-        good = good.without_confirmation().model_copy(update={"missing": good.suspects})
-    missing = good.missing or ()
-    new = new_losses(result, good)
-    losses = (loss for loss in result.losses if loss not in new or _has_given_up(loss, good, now))
+        baseline = baseline.without_confirmation().model_copy(update={"missing": baseline.suspects})
+    missing = baseline.missing or ()
+    new = new_losses(result, baseline)
+    losses = (
+        loss for loss in result.losses if loss not in new or _has_given_up(loss, baseline, now)
+    )
     parts = {key.partition("/")[0] for key in missing}
-    unread = (it for it in result.unread if it.key in parts or _is_open(it, missing))
+    unread = (
+        problem for problem in result.unread if problem.key in parts or _is_open(problem, missing)
+    )
     return replace(result, losses=tuple(losses), unread=tuple(unread))
 
 
@@ -56,29 +60,31 @@ def without_repairs(
     The state after that reboot is not the specification for what it had lost: a port that it had
     blocked should be open again. The ``older`` states still judge those items.
     """
-    missing = {key for good in older for key in good.missing or () if "/" in key}
+    missing = {key for baseline in older for key in baseline.missing or () if "/" in key}
     losses = (loss for loss in result.losses if not missing.issuperset(loss.keys))
     return replace(result, losses=tuple(losses))
 
 
-def _has_given_up(loss: CauseWithRegressions, good: PreRebootBaseline, now: datetime) -> bool:
+def _has_given_up(loss: CauseWithRegressions, baseline: PreRebootBaseline, now: datetime) -> bool:
     """Return whether a service ended before its recovery was confirmed, or a cut-off job failed."""
     problem = loss.problem
-    if problem.part == "units" and problem.subject in good.interrupted_jobs:
+    if problem.part == "units" and problem.subject in baseline.interrupted_jobs:
         return True
-    if good.confirm_at is None or problem.key not in good.returned:
+    if baseline.confirm_at is None or problem.key not in baseline.returned:
         return False
     if problem.ended_s is not None:
-        return now - timedelta(seconds=problem.ended_s) <= good.confirm_at
-    if good.is_of_drill:  # the drill saw it stay up, so only a crash counts, and no removal
+        return now - timedelta(seconds=problem.ended_s) <= baseline.confirm_at
+    if baseline.is_of_drill:  # the drill saw it stay up, so only a crash counts, and no removal
         has_crashed = problem.looping or problem.after == "failed"
-        return has_crashed and now <= good.confirm_at + CONFIRMING_RUN
-    return problem.looping or now <= good.confirm_at + CONFIRMING_RUN
+        return has_crashed and now <= baseline.confirm_at + CONFIRMING_RUN
+    return problem.looping or now <= baseline.confirm_at + CONFIRMING_RUN
 
 
-def new_losses(result: RecoveryAssessment, good: PreRebootBaseline) -> list[CauseWithRegressions]:
+def new_losses(
+    result: RecoveryAssessment, baseline: PreRebootBaseline
+) -> list[CauseWithRegressions]:
     """Return the losses that no earlier run has reported."""
-    missing = good.missing or ()
+    missing = baseline.missing or ()
     return [
         loss
         for loss in result.losses
@@ -96,10 +102,10 @@ def _is_open(problem: StateRegression, missing: Collection[str]) -> bool:
     if not problem.guest_names:
         return False
     guest = f"{problem.part}/{problem.subject.partition('/')[0]}"
-    whole = {guest, f"{guest}/boot", f"{guest}/inside"}
-    if problem.key in whole:
+    guest_keys = {guest, f"{guest}/boot", f"{guest}/inside"}
+    if problem.key in guest_keys:
         return any(f"{key}/".startswith(f"{guest}/") for key in missing)
-    return not whole.isdisjoint(missing)
+    return not guest_keys.isdisjoint(missing)
 
 
 def split_accepted(
@@ -113,32 +119,33 @@ def split_accepted(
 
 
 def state_to_keep(
-    good: PreRebootBaseline, result: RecoveryAssessment, now: datetime
+    baseline: PreRebootBaseline, result: RecoveryAssessment, now: datetime
 ) -> PreRebootBaseline | None:
-    """Return a good state with what is still open, or ``None`` if it can be discarded."""
-    judged_at = good.judged_at or now
+    """Return a baseline with what is still open, or ``None`` if it can be discarded."""
+    judged_at = baseline.judged_at or now
     unread = {problem.key for problem in result.unread if problem.subject or not problem.final}
     missing = {key for loss in result.losses for key in loss.keys}
-    missing |= {key for key in good.missing or () if "/" in key and key.partition("/")[0] in unread}
+    missing |= {
+        key for key in baseline.missing or () if "/" in key and key.partition("/")[0] in unread
+    }
     if now - judged_at < UNREAD_FOR:
-        missing |= {
-            key for key in unread if good.missing is None or "/" in key or key in good.missing
-        }
-    returned = result.changes.ages if good.missing is None else good.returned
+        was_missing = unread if baseline.missing is None else baseline.missing
+        missing |= {key for key in unread if "/" in key or key in was_missing}
+    returned = baseline.returned if baseline.is_judged else result.changes.ages
     update = {
         "judged_at": judged_at,
         "missing": tuple(sorted(missing)),
         "returned": tuple(sorted({*returned} - missing)),
         "interrupted_jobs": tuple(
             job
-            for job in good.interrupted_jobs
+            for job in baseline.interrupted_jobs
             if f"units/{job}" in missing or _awaits_next_run(job, result.after)
         ),
     }
-    good = good.model_copy(update=update)
-    if good.confirm_at is None or now >= good.confirm_at:
-        good = good.without_confirmation()
-    return good if missing or good.confirm_at or good.interrupted_jobs else None
+    baseline = baseline.model_copy(update=update)
+    if baseline.confirm_at is None or now >= baseline.confirm_at:
+        baseline = baseline.without_confirmation()
+    return baseline if missing or baseline.confirm_at or baseline.interrupted_jobs else None
 
 
 def _awaits_next_run(job: str, state: HostState) -> bool:
@@ -152,28 +159,30 @@ def _awaits_next_run(job: str, state: HostState) -> bool:
 
 
 def loss_findings(
-    result: RecoveryAssessment, good: PreRebootBaseline, now: datetime, *, is_awaited: bool
+    result: RecoveryAssessment, baseline: PreRebootBaseline, now: datetime, *, is_awaited: bool
 ) -> Iterator[Finding]:
     """Yield a finding for each loss and each unproven item.
 
     A neighbour's loss blocks only between the two gates: at other times, the earlier state is too
     old to rule out other causes.
     """
-    source = f"compared with the state of {good.snapshot.at:%Y-%m-%d %H:%M} UTC"
-    beside, taken_at = good.beside, result.after.taken_at
+    source = f"compared with the state of {baseline.snapshot.at:%Y-%m-%d %H:%M} UTC"
+    beside = baseline.beside
+    taken_at = result.after.taken_at
     read_at = datetime.fromtimestamp(taken_at, UTC) if taken_at else now
     for item in result.brief_results():
-        problem, blocks = item.reason, is_awaited
+        problem = item.reason
+        blocks = is_awaited
         if item.verdict is Verdict.FAIL:
             blocks = beside is None or beside.is_planned
-            problem = _describe_loss(item.reason, item.problem, good, read_at)
+            problem = _describe_loss(item.reason, item.problem, baseline, read_at)
         is_stored = item.verdict is Verdict.FAIL or item.problem.subject or not item.problem.final
         yield came_back_finding(
             result.host,
             item.verdict,
             problem,
             severity=Severity.CRITICAL if blocks else Severity.WARNING,
-            fix=_fix_of(item.problem, good),
+            fix=_fix_of(item.problem, baseline),
             evidence=(source, *item.evidence),
             items=(item.item,),
             services=item.services,
@@ -183,12 +192,12 @@ def loss_findings(
         )
 
 
-def _fix_of(problem: StateRegression, good: PreRebootBaseline) -> str:
+def _fix_of(problem: StateRegression, baseline: PreRebootBaseline) -> str:
     """Return a loss's fix. For a database that an unclean stop may have damaged, advise a copy."""
     has_crashed = problem.after == "failed" or problem.looping
-    if not (good.is_unclean and has_crashed) or is_repair(problem.fix):
+    if not (baseline.is_unclean and has_crashed) or is_repair(problem.fix):
         return problem.fix
-    databases = (good.snapshot.state.databases.value or {}).values()
+    databases = (baseline.snapshot.state.databases.value or {}).values()
     for database in databases:
         if database.owner == owner_of(problem) and not database.cache:
             note = f"copy {database.path or 'its data'} before any repair, which can discard data"
@@ -222,15 +231,18 @@ def without_joined_checks(findings: Iterable[Finding], decision: GoNoGoDecision)
 
 
 def _describe_loss(
-    reason: str, problem: StateRegression, good: PreRebootBaseline, read_at: datetime
+    reason: str, problem: StateRegression, baseline: PreRebootBaseline, read_at: datetime
 ) -> str:
-    if good.beside is None:
-        return f"since a {'power loss or crash' if good.is_unclean else 'reboot'}, {reason}"
+    if baseline.beside is None:
+        return f"since a {'power loss or crash' if baseline.is_unclean else 'reboot'}, {reason}"
     if problem.ended_s is None:
-        when = f"between {local_time(good.snapshot.at)} and {local_time(good.judged_at or read_at)}"
+        noticed_at = baseline.judged_at or read_at
+        when = f"between {local_time(baseline.snapshot.at)} and {local_time(noticed_at)}"
     else:
         when = f"at {local_time(read_at - timedelta(seconds=problem.ended_s))}"
-    return f"{reason} (lost {when}; {good.beside.host} booted at {local_time(good.beside.at)})"
+    return (
+        f"{reason} (lost {when}; {baseline.beside.host} booted at {local_time(baseline.beside.at)})"
+    )
 
 
 def local_time(moment: datetime) -> str:

@@ -48,19 +48,29 @@ def with_open_failures(
     """
     still_open = tuple(still_open)
     # The record's copy of a reboot's loss is shown, because that has the command to close it.
-    losses = {it.key[1:] for it in still_open if it.claim == CAME_BACK}
-    current = [it for it in findings if it.verdict is not Verdict.FAIL or it.key not in losses]
+    losses = {finding.key[1:] for finding in still_open if finding.claim == CAME_BACK}
+    current = [
+        finding
+        for finding in findings
+        if finding.verdict is not Verdict.FAIL or finding.key not in losses
+    ]
     shown = {
-        (it.key, it.problem) for it in current if it.verdict is Verdict.FAIL or it.not_applicable
+        (finding.key, finding.problem)
+        for finding in current
+        if finding.verdict is Verdict.FAIL or finding.not_applicable
     }
     recalled = [
-        it.model_copy(update={"notes": next_steps(item, inventory, now, hosts, still_open)})
+        result.model_copy(update={"notes": next_steps(item, inventory, now, hosts, still_open)})
         for item in still_open
-        for it in item.results
-        if (it.key, it.problem) not in shown
+        for result in item.results
+        if (result.key, result.problem) not in shown
     ]
-    keys = {it.key for it in recalled}
-    kept = (it for it in current if it.verdict is not Verdict.PASS or it.key not in keys)
+    keys = {finding.key for finding in recalled}
+    kept = (
+        finding
+        for finding in current
+        if finding.verdict is not Verdict.PASS or finding.key not in keys
+    )
     return [*kept, *apply_not_applicable(recalled, inventory, whole=False)]
 
 
@@ -84,8 +94,8 @@ def next_steps(
     """
     if item.claim == NEWLY_HIDDEN or item.closed is not None:
         return ()
-    losses = [own for own in still_open if own.key == item.key and own.claim == CAME_BACK]
-    ids = " ".join(own.id for own in losses or [item])
+    losses = [other for other in still_open if other.key == item.key and other.claim == CAME_BACK]
+    ids = " ".join(loss.id for loss in losses or [item])
     close = blackstart_command(f"findings close {ids}")
     if hosts:
         close = f"{program_command()} findings close {ids} --host {shlex.quote(item.target)}"
@@ -132,7 +142,7 @@ def open_fault_findings(inventory: Inventory, drills: Path) -> Iterator[Finding]
 def open_faults_on_hosts(inventory: Inventory, drills: Path) -> Iterator[Finding]:
     """Yield the open faults of every site to which one of these hosts belongs."""
     for survey in open_faults_of_other_sites(drills, "", machine_directory()).values():
-        for fault in (it for it in survey.open if it.inventory):
+        for fault in (open_fault for open_fault in survey.open if open_fault.inventory):
             with suppress(UsageError):
                 site = load(Path(str(fault.inventory)), own_faults=False)
                 if site.rack is None and _endpoints(site) & _endpoints(inventory):

@@ -99,7 +99,7 @@ def _run(runner: CommandRunner, host: str, **scripts: str) -> dict[str, tuple[st
     wanted = [sections.shell_section(name, 60, text) for name, text in scripts.items()]
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     answers = sections.run(runner, host, wanted, timeout_s=timeout_s)
-    return {name: it.lines if it.error is None else () for name, it in answers.items()}
+    return {name: output.lines if output.error is None else () for name, output in answers.items()}
 
 
 def read_boot(runner: CommandRunner, host: str) -> CurrentBoot:
@@ -141,7 +141,9 @@ def read_previous_boot(
     requires = {name: known[name].requires for name in names if name in known}
     docker = before.containers.value or {}
     containers = [
-        docker[it.subject] for it in lost if it.part == "containers" and it.subject in docker
+        docker[problem.subject]
+        for problem in lost
+        if problem.part == "containers" and problem.subject in docker
     ]
     events = [f"MESSAGE_ID={message}" for message in _EVENTS]
     units = [f"UNIT={unit}" for name, needed in requires.items() for unit in (name, *needed)]
@@ -197,8 +199,8 @@ def parse_previous_boot(
     """Interpret the script's output. Without a persistent journal, no earlier stop is known."""
     entries = [*_parse_entries(output["shutdown"])]
     last = next((entry for entry in entries if not entry.message), None)
-    began = {it.boot: it.at - TARGET_DELAY_S for it in entries if it.message == STOPPED}
-    began |= {it.boot: it.at for it in reversed(entries) if it.message == SHUTDOWN}
+    began = {entry.boot: entry.at - TARGET_DELAY_S for entry in entries if entry.message == STOPPED}
+    began |= {entry.boot: entry.at for entry in reversed(entries) if entry.message == SHUTDOWN}
     ends = ({last.boot: last.at} | began) if last else {}
     times = _ManualStopWindows(items.since, ends, items.settled_at)
     units = _stopped_units([*_parse_entries(output.get("units", ()))], items, times)
@@ -206,17 +208,23 @@ def parse_previous_boot(
     return PreviousBoot(
         clean=last.boot in began if last else None,
         units=frozenset(units),
-        containers=frozenset(it.name for it in items.containers if docker.was_ended(it, times)),
+        containers=frozenset(
+            container.name for container in items.containers if docker.was_ended(container, times)
+        ),
     )
 
 
 def _parse_entries(lines: Iterable[str]) -> Iterator[_ShutdownJournalEntry]:
     for line in lines:
         with suppress(ValueError, LookupError, TypeError):
-            it = json.loads(line)
-            at = int(it["__REALTIME_TIMESTAMP"]) / 1e6
-            unit = _OF_USER + it["USER_UNIT"] if "USER_UNIT" in it else str(it.get("UNIT", ""))
-            yield _ShutdownJournalEntry(it["_BOOT_ID"], at, it.get("MESSAGE_ID", ""), unit)
+            fields = json.loads(line)
+            at = int(fields["__REALTIME_TIMESTAMP"]) / 1e6
+            unit = (
+                _OF_USER + fields["USER_UNIT"]
+                if "USER_UNIT" in fields
+                else str(fields.get("UNIT", ""))
+            )
+            yield _ShutdownJournalEntry(fields["_BOOT_ID"], at, fields.get("MESSAGE_ID", ""), unit)
 
 
 @dataclass(frozen=True, slots=True)

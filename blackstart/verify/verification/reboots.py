@@ -1,4 +1,9 @@
-"""Keep a host's state, and judge each reboot against the state that was kept before it."""
+"""Store a host's state, and judge each reboot against the state from before it.
+
+When a host has a new boot ID, its latest stored state becomes a ``PreRebootBaseline``. Each run
+compares the host with every open baseline: the first comparison gives the verdict on the reboot,
+and later ones report what is still missing. ``losses.py`` decides when a baseline is discarded.
+"""
 
 from __future__ import annotations
 
@@ -64,87 +69,134 @@ def startup_s(*, is_unattended: bool) -> float:
 
 @dataclass
 class _BaselineComparer:
-    """Compares states with a good one, and adds to that what the owner stopped on purpose."""
+    """Compares a host's states with one baseline.
+
+    Attributes:
+        baseline: It is updated with the services that the owner stopped or removed on purpose.
+        older: The open baselines of earlier reboots.
+        previous_boot: What the host's journal says about its last shutdown.
+        readings: The reads of the wait for recovery, from which outages are computed.
+    """
 
     observer: HostObserver
-    good: PreRebootBaseline
+    baseline: PreRebootBaseline
     older: Collection[PreRebootBaseline] = ()
-    previous: PreviousBoot = field(default_factory=PreviousBoot)
+    previous_boot: PreviousBoot = field(default_factory=PreviousBoot)
     readings: list[TimedHostRead] = field(default_factory=list)
-    _examined: set[str] | None = None
+    _examined_losses: set[str] | None = None
 
     def __call__(self, after: HostState) -> RecoveryAssessment:
-        result, good = self._assess(after), self.good
-        lost = {key for loss in losses.new_losses(result, good) for key in loss.keys}
-        if lost == self._examined or not (lost or good.missing is None):
+        """Compare a state with the baseline, and excuse the owner's deliberate stops."""
+        result = self._assess(after)
+        lost = {key for loss in losses.new_losses(result, self.baseline) for key in loss.keys}
+        # The first comparison always reads the journal, to learn whether the shutdown was clean.
+        needs_journal = bool(lost) or not self.baseline.is_judged
+        if not needs_journal or lost == self._examined_losses:
             return result
-        problems = [problem for problem in result.changes.lost if problem.key in lost]
-        self._examined = None if result.changes.pending else lost
-        runner, settled_at = self.observer.reader.runner, self._settled_at(after)
-        self.previous = read_previous_boot(runner, result.host, result.before, problems, settled_at)
-        stopped = {*stops.read_stops_in_guests(runner, result, problems, settled_at)}
-        stopped |= {it.key for it in problems if self.previous.excuses(it, result.before)}
-        # An on-demand unit is not a loss itself, but its port may be.
-        stopped |= {f"units/{name}" for name in self.previous.units}
-        removals = self.previous.removals.items()
-        packages = good.packages | {key: it.package for key, it in removals if it.is_named}
-        stopped = {*good.stopped, *stopped, *packages} - {*(good.missing or ())}
-        update: dict[str, object] = {"stopped": tuple(sorted(stopped)), "packages": packages}
-        if good.missing is None and good.beside is None:
-            update["is_unclean"] = self.previous.clean is False
-            update["interrupted_jobs"] = self.previous.interrupted_jobs
-        self.good = good.model_copy(update=update)
+        self._examined_losses = None if result.changes.pending else lost
+        self._record_deliberate_stops(result, lost, self._boot_ended_at(after))
         return self._assess(after)
 
-    def _settled_at(self, after: HostState) -> float:
-        """Return the host's time from which a stop in this boot is no longer part of the boot."""
-        good, observer = self.good, self.observer
-        if good.snapshot.boot_id == observer.boot.id:
-            return good.snapshot.state.taken_at
+    def _record_deliberate_stops(
+        self, result: RecoveryAssessment, lost: Collection[str], boot_ended_at: float
+    ) -> None:
+        """Read the journals, and add the losses that the owner has caused to the baseline."""
+        baseline = self.baseline
+        runner = self.observer.reader.runner
+        problems = [problem for problem in result.changes.lost if problem.key in lost]
+        journal = read_previous_boot(runner, result.host, result.before, problems, boot_ended_at)
+        self.previous_boot = journal
+
+        packages = baseline.packages | {
+            key: removal.package for key, removal in journal.removals.items() if removal.is_named
+        }
+        stopped = {*baseline.stopped, *packages}
+        stopped |= {*stops.read_stops_in_guests(runner, result, problems, boot_ended_at)}
+        stopped |= {problem.key for problem in problems if journal.excuses(problem, result.before)}
+        # An on-demand unit is not a loss itself, but its port may be.
+        stopped |= {f"units/{name}" for name in journal.units}
+        # Stopping a service that the reboot had already lost does not excuse that loss.
+        stopped -= {*(baseline.missing or ())}
+
+        update: dict[str, object] = {"stopped": tuple(sorted(stopped)), "packages": packages}
+        if not baseline.is_judged and baseline.beside is None:
+            update["is_unclean"] = journal.clean is False
+            update["interrupted_jobs"] = journal.interrupted_jobs
+        self.baseline = baseline.model_copy(update=update)
+
+    def _boot_ended_at(self, after: HostState) -> float:
+        """Return the time on the host's clock from which a stop is no longer part of the boot."""
+        observer = self.observer
+        if self.baseline.snapshot.boot_id == observer.boot.id:
+            return self.baseline.snapshot.state.taken_at
         budget = timedelta(seconds=boot_budget_s(observer.inventory, observer.reader.host))
-        return after.taken_at - _age_s(good.judged_at or observer.boot.at + budget)
+        return after.taken_at - _age_s(self.baseline.judged_at or observer.boot.at + budget)
 
     def _assess(self, after: HostState) -> RecoveryAssessment:
-        inventory, host, now = self.observer.inventory, self.observer.reader.host, datetime.now(UTC)
+        """Return the differences from the baseline for which its reboot is responsible."""
+        inventory = self.observer.inventory
+        host = self.observer.reader.host
+        now = datetime.now(UTC)
         rules = rules_for(inventory, host, self.observer.peers)
         result = assess(
             host,
-            self.good.snapshot.state,
+            self.baseline.snapshot.state,
             after,
-            replace(rules, allows_stops=True, interrupted_jobs=self.good.interrupted_jobs),
-            tolerate=(*inventory.tolerate, *stops.excuse(host, self.good.stopped)),
+            replace(rules, allows_stops=True, interrupted_jobs=self.baseline.interrupted_jobs),
+            tolerate=(*inventory.tolerate, *stops.excuse(host, self.baseline.stopped)),
             today=now.date(),
         )
-        result = with_side_effects(result, self.previous.removals)
+        result = with_side_effects(result, self.previous_boot.removals)
         result = losses.without_repairs(result, self.older)
-        return losses.of_that_reboot(result, self.good, now)
+        return losses.without_later_changes(result, self.baseline, now)
 
 
 @dataclass
-class _BaselineComparisons:
-    """What the comparisons with a host's good states have shown so far."""
+class _ComparisonResults:
+    """The results of comparing a host with all its baselines.
+
+    Attributes:
+        boot: The verdict on the host's latest reboot.
+        drill: The verdict of the last drill in which the host may have booted.
+        open_baselines: The baselines that the next run must compare again.
+        accepted: The losses that the owner has accepted in this run.
+        neighbour_coverage: What was compared here for the reboot of each other host.
+        moves: The guests that have moved because of each of those reboots.
+    """
 
     boot: ObservedBoot | None
     drill: DrillVerdict | None
-    kept: list[PreRebootBaseline] = field(default_factory=list)
+    open_baselines: list[PreRebootBaseline] = field(default_factory=list)
     findings: dict[tuple[str, ...], Finding] = field(default_factory=dict)
     accepted: list[StateRegression] = field(default_factory=list)
-    beside: dict[str, ComparisonCoverage] = field(default_factory=dict)
+    neighbour_coverage: dict[str, ComparisonCoverage] = field(default_factory=dict)
     moves: dict[str, tuple[str, ...]] = field(default_factory=dict)
     dns_losses: list[DnsRegression] = field(default_factory=list)
     lost_subjects: list[str] = field(default_factory=list)
 
     def add(self, findings: Iterable[Finding]) -> None:
         """Add findings; an item that several reboots have lost is reported once."""
-        self.findings |= {(found.check, found.path or found.problem): found for found in findings}
+        for finding in findings:
+            self.findings[finding.check, finding.path or finding.problem] = finding
+
+    @property
+    def has_recovery_finding(self) -> bool:
+        """Return whether any loss or unproven item has been reported."""
+        return any(finding.check == CAME_BACK for finding in self.findings.values())
+
+    @property
+    def has_open_loss(self) -> bool:
+        """Return whether one of the host's own reboots has lost something that is still missing."""
+        return any(baseline.missing and not baseline.beside for baseline in self.open_baselines)
 
 
 @dataclass
 class HostObserver:
-    """Observes one host once.
+    """Reads one host in one run, and judges its reboots.
 
     Attributes:
-        report: Receives a line of progress while it waits.
+        is_awaited: Whether this run is the ``--after`` of the host's reboot.
+        report: Receives a line of progress during a wait.
         accepted: The paths of the losses that the owner accepts in this run.
         run_began: The time under which the present state is stored.
         is_planned: Whether this run is the ``--before`` of the host's reboot.
@@ -166,47 +218,62 @@ class HostObserver:
         return read_boot(self.reader.runner, self.reader.host)
 
     def observe(
-        self, memory: StoredHostRecord, state: HostState | None = None
+        self, record: StoredHostRecord, state: HostState | None = None
     ) -> HostObservation | None:
-        """Judge what ``memory`` leaves open, and read the state unless the caller has it.
+        """Judge the record's open baselines, and read the host's state unless the caller has it.
 
         Returns ``None`` for a login without root, whose partial view would look like a loss.
         Raises ``DriverError``.
         """
         if not self.boot.is_root:
             return None
-        memory = memory.in_boot(self.boot.id)
-        judged = _BaselineComparisons(memory.boot, memory.drill)
-        open_states = [good for good in memory.good if good.missing != ()]
-        for index, good in enumerate(open_states):
-            self._judge(good, judged, older=open_states[:index])
-        began = datetime.now(UTC)
-        state = state or self._read_state(memory.latest)
-        for good in memory.good:
-            if good.missing == ():  # to confirm a recovery needs no read of its own
-                self._judge(good, judged, state)
-        if open_states and all(found.check != CAME_BACK for found in judged.findings.values()):
-            judged.add([came_back_finding(self.reader.host, Verdict.PASS)])
-        latest, services = memory.latest, memory.services
-        if _is_usable_baseline(state, latest):
-            kept, plan = state, memory.valid_plan(began)
-            if latest and plan and plan.boot_id == self.boot.id and not self.is_planned:
-                kept = with_departed_guests(state, latest.state, self.reader)
-            latest = HostStateSnapshot(at=self.run_began or began, boot_id=self.boot.id, state=kept)
-        if latest is not None:
-            services = {name: services.get(name, began) for name in service_names(latest.state)}
-        update = {"latest": latest, "good": tuple(judged.kept), "boot": judged.boot, "at": began}
+        record = record.in_boot(self.boot.id)
+        results = _ComparisonResults(record.boot, record.drill)
+        unrecovered = [baseline for baseline in record.good if not baseline.is_recovered]
+        for index, baseline in enumerate(unrecovered):
+            self._judge(baseline, results, older=unrecovered[:index])
+
+        read_at = datetime.now(UTC)
+        state = state or self._read_state(record.latest)
+        for baseline in record.good:
+            if baseline.is_recovered:  # confirming a recovery needs no separate read
+                self._judge(baseline, results, state)
+        if unrecovered and not results.has_recovery_finding:
+            results.add([came_back_finding(self.reader.host, Verdict.PASS)])
+
+        updated = self._with_latest_state(record, state, read_at).model_copy(
+            update={"good": tuple(results.open_baselines), "boot": results.boot, "at": read_at}
+        )
         return HostObservation(
             state=state,
-            memory=memory.model_copy(update=update | {"services": services}),
-            findings=tuple(judged.findings.values()),
-            accepted=tuple(_names_of(judged.accepted, memory)),
-            beside=judged.beside,
-            moves=judged.moves,
-            dns_losses=tuple(judged.dns_losses),
-            lost_subjects=tuple(judged.lost_subjects),
+            memory=updated,
+            findings=tuple(results.findings.values()),
+            accepted=tuple(_names_in_checks(results.accepted, record)),
+            beside=results.neighbour_coverage,
+            moves=results.moves,
+            dns_losses=tuple(results.dns_losses),
+            lost_subjects=tuple(results.lost_subjects),
             changed_at=read_change_times(self.reader.runner, self.reader.host),
         )
+
+    def _with_latest_state(
+        self, record: StoredHostRecord, state: HostState, read_at: datetime
+    ) -> StoredHostRecord:
+        """Return the record with this state as the baseline of the next reboot, if it is usable."""
+        latest = record.latest
+        if _is_usable_baseline(state, latest):
+            plan = record.valid_plan(read_at)
+            # Guests that were moved away for a planned reboot must still come back after it.
+            if latest and plan and plan.boot_id == self.boot.id and not self.is_planned:
+                state = with_departed_guests(state, latest.state, self.reader)
+            stored_at = self.run_began or read_at
+            latest = HostStateSnapshot(at=stored_at, boot_id=self.boot.id, state=state)
+        if latest is None:
+            return record
+        running_since = {
+            name: record.services.get(name, read_at) for name in service_names(latest.state)
+        }
+        return record.model_copy(update={"latest": latest, "services": running_since})
 
     def _read_state(self, latest: HostStateSnapshot | None) -> HostState:
         """Read the state, and a second time only if something may vary by itself."""
@@ -220,115 +287,133 @@ class HostObserver:
 
     def _judge(
         self,
-        good: PreRebootBaseline,
-        judged: _BaselineComparisons,
+        baseline: PreRebootBaseline,
+        results: _ComparisonResults,
         state: HostState | None = None,
         older: Collection[PreRebootBaseline] = (),
     ) -> None:
-        host, comparer = self.reader.host, _BaselineComparer(self, good, older)
+        """Compare the host with one baseline, and add the outcome to ``results``."""
+        comparer = _BaselineComparer(self, baseline, older)
         result, accepted = losses.split_accepted(self._compare(comparer, state), self.accepted)
-        good, now = comparer.good, datetime.now(UTC)
-        if good.missing is None:
-            starting = [loss for loss in result.losses if loss.is_pending]
-            if starting and self._budget_left_s(good) > 1:
-                judged.kept.append(good)
-                text = f"{host} is still starting after a reboot: {starting[0].reason}"
-                judged.add([came_back_finding(host, Verdict.UNPROVEN, text)])
-                return
-            if good.suspects is None:
-                confirm_at = (good.beside or self.boot).at + CONFIRM_AFTER
-                good = good.model_copy(update={"confirm_at": confirm_at})
-        judged.add(losses.loss_findings(result, good, now, is_awaited=self.is_awaited))
-        judged.add(stops.stop_findings(result, good))
-        is_settled = not accepted and self._settles_boot(result, good, judged.boot)
-        if good.missing is None or losses.new_losses(result, good) or is_settled:
-            self._summarise(result, comparer, judged)
-        judged.accepted += accepted
-        judged.dns_losses += dns_losses(result)
-        judged.lost_subjects += lost_subjects(self.inventory, result)
-        if judged.boot is not None and good.beside is None:
-            judged.boot = judged.boot.with_accepted(problem.key for problem in accepted)
-        if kept := losses.state_to_keep(good, result, now):
-            judged.kept.append(kept)
+        baseline = comparer.baseline
+        now = datetime.now(UTC)
 
-    def _settles_boot(
-        self, result: RecoveryAssessment, good: PreRebootBaseline, boot: ObservedBoot | None
+        if not baseline.is_judged:
+            if unfinished := self._unfinished_boot_finding(result, baseline):
+                results.open_baselines.append(baseline)
+                results.add([unfinished])
+                return
+            if baseline.suspects is None:
+                confirm_at = self._rebooted_at(baseline) + CONFIRM_AFTER
+                baseline = baseline.model_copy(update={"confirm_at": confirm_at})
+
+        results.add(losses.loss_findings(result, baseline, now, is_awaited=self.is_awaited))
+        results.add(stops.stop_findings(result, baseline))
+        results.accepted += accepted
+        results.dns_losses += dns_losses(result)
+        results.lost_subjects += lost_subjects(self.inventory, result)
+
+        is_now_proven = not accepted and self._proves_unproven_boot(result, baseline, results.boot)
+        if not baseline.is_judged or losses.new_losses(result, baseline) or is_now_proven:
+            self._record_verdict(result, comparer, results)
+        if results.boot is not None and baseline.beside is None:
+            results.boot = results.boot.with_accepted(problem.key for problem in accepted)
+        if still_open := losses.state_to_keep(baseline, result, now):
+            results.open_baselines.append(still_open)
+
+    def _unfinished_boot_finding(
+        self, result: RecoveryAssessment, baseline: PreRebootBaseline
+    ) -> Finding | None:
+        """Return an unproven finding if a service is still starting, and has time left."""
+        starting = [loss for loss in result.losses if loss.is_pending]
+        if not starting or self._budget_left_s(baseline) <= 1:
+            return None
+        host = self.reader.host
+        text = f"{host} is still starting after a reboot: {starting[0].reason}"
+        return came_back_finding(host, Verdict.UNPROVEN, text)
+
+    def _proves_unproven_boot(
+        self, result: RecoveryAssessment, baseline: PreRebootBaseline, boot: ObservedBoot | None
     ) -> bool:
-        """Return whether all that was unreadable after an unproven boot has been read in it now."""
+        """Return whether everything that left the present boot unproven could be read now."""
         if boot is None or boot.verdict is not Verdict.UNPROVEN or boot.accepted:
             return False
-        is_same = (boot.boot_id, boot.state_at) == (self.boot.id, good.snapshot.at)
-        return is_same and bool(good.missing) and not result.changes.unread
+        is_same_boot = boot.boot_id == self.boot.id and boot.state_at == baseline.snapshot.at
+        return is_same_boot and bool(baseline.missing) and not result.changes.unread
 
-    def _summarise(
-        self, result: RecoveryAssessment, comparer: _BaselineComparer, judged: _BaselineComparisons
+    def _record_verdict(
+        self, result: RecoveryAssessment, comparer: _BaselineComparer, results: _ComparisonResults
     ) -> None:
-        """Record the verdict on a reboot, or correct it for a service that has given up since."""
-        good = comparer.good
-        if good.beside is not None:
-            judged.beside[good.beside.host] = result.coverage
-            judged.moves[good.beside.host] = result.changes.moves
+        """Record the verdict on a reboot, or correct the one that an earlier run has recorded."""
+        baseline = comparer.baseline
+        if baseline.beside is not None:
+            results.neighbour_coverage[baseline.beside.host] = result.coverage
+            results.moves[baseline.beside.host] = result.changes.moves
             return
-        if good.suspects is not None and judged.boot and judged.boot.state_at > good.snapshot.at:
+        recorded = results.boot
+        if baseline.suspects is not None and recorded and recorded.state_at > baseline.snapshot.at:
             return  # a drill has booted the host again since that reboot
         budget_s = boot_budget_s(self.inventory, result.host)
         boot = judge_boot(
             result.with_warnings_for_login(self.inventory),
             self.boot,
-            good,
-            clean=comparer.previous.clean,
-            has_older_loss=any(kept.missing and not kept.beside for kept in judged.kept),
+            baseline,
+            clean=comparer.previous_boot.clean,
+            has_older_loss=results.has_open_loss,
             late=started_late(result.before, result.after, budget_s),
             outages=time_boot(comparer.readings, budget_s),
         )
-        if judged.drill is not None:
-            boot = judged.drill.applied_to(boot)
-        if judged.boot is not None and good.missing is not None:
-            names = ("verdict", "summary", "brief", "warnings", "coverage", "outages")
-            corrected = {name: getattr(boot, name) for name in names}
-            boot = judged.boot.model_copy(update=corrected)
-        judged.boot = boot
+        if results.drill is not None:
+            boot = results.drill.applied_to(boot)
+        if recorded is not None and baseline.is_judged:
+            corrected = ("verdict", "summary", "brief", "warnings", "coverage", "outages")
+            boot = recorded.model_copy(update={name: getattr(boot, name) for name in corrected})
+        results.boot = boot
 
     def _compare(self, comparer: _BaselineComparer, state: HostState | None) -> RecoveryAssessment:
-        """Wait for the result of a reboot. Once that is judged, only a new loss is awaited."""
-        good, before, result = comparer.good, comparer.good.snapshot.state, None
-        if good.missing is not None:
+        """Return a comparison with its causes. It waits for a new reboot, or for a new loss."""
+        baseline = comparer.baseline
+        before = baseline.snapshot.state
+        if baseline.is_judged:
             result = comparer(state or self.reader.read(before, last=True))
-        if result is None or losses.new_losses(result, good):
-            wait = HostRecoveryWaiter(
-                self.reader,
-                before,
-                comparer,
-                self._policy(good),
-                time.monotonic,
-                announce=self._announce,
-            )
-            result = wait.run(time.sleep, self.report)
-            comparer.readings = wait.readings
+            if not losses.new_losses(result, baseline):
+                return read_causes(self.reader.runner, result)
+        policy = self._wait_policy(baseline)
+        waiter = HostRecoveryWaiter(
+            self.reader, before, comparer, policy, time.monotonic, announce=self._announce_loss
+        )
+        result = waiter.run(time.sleep, self.report)
+        comparer.readings = waiter.readings
         return read_causes(self.reader.runner, result)
 
-    def _announce(self, text: str, fix: str) -> None:
+    def _announce_loss(self, text: str, fix: str) -> None:
         self.report(NOTICE + " ".join(text.splitlines()))
         if fix and "\n" not in fix:
-            self.report(
-                f"{NOTICE}  {labelled(for_login_of(self.reader.host, self.inventory, fix))}"
-            )
+            fix = for_login_of(self.reader.host, self.inventory, fix)
+            self.report(f"{NOTICE}  {labelled(fix)}")
 
-    def _budget_left_s(self, good: PreRebootBaseline) -> float:
-        host = good.beside.host if good.beside else self.reader.host
-        is_declared = host in self.inventory.nodes or host in self.inventory.guests
-        budget_s = boot_budget_s(self.inventory, host if is_declared else self.reader.host)
-        return budget_s - _age_s((good.beside or self.boot).at)
+    def _rebooted_at(self, baseline: PreRebootBaseline) -> datetime:
+        """Return the time of the baseline's reboot, which may be that of another host."""
+        return (baseline.beside or self.boot).at
 
-    def _policy(self, good: PreRebootBaseline) -> RecoveryWaitPolicy:
+    def _budget_left_s(self, baseline: PreRebootBaseline) -> float:
+        """Return what is left of the boot budget of the host that has rebooted."""
+        host = baseline.beside.host if baseline.beside else self.reader.host
+        if host not in self.inventory.nodes and host not in self.inventory.guests:
+            host = self.reader.host
+        return boot_budget_s(self.inventory, host) - _age_s(self._rebooted_at(baseline))
+
+    def _wait_policy(self, baseline: PreRebootBaseline) -> RecoveryWaitPolicy:
         """Return the limits of a wait. Only ``--after`` gives a missing item the whole budget."""
-        inventory, now = self.inventory, time.monotonic()
-        if good.missing is not None:  # the owner may be restarting the service just now
+        inventory = self.inventory
+        now = time.monotonic()
+        if baseline.is_judged:  # the owner may be restarting the service just now
             return RecoveryWaitPolicy(now + STARTUP_S, 0.0, inventory.settle, warm_up_s=0.0)
-        left_s, warm_up_s = self._budget_left_s(good), inf
+        warm_up_s = inf
         if not self.is_awaited:
-            booted_at = (good.beside or self.boot).at
-            warm_up_s = startup_s(is_unattended=self.is_unattended) - _age_s(booted_at)
+            since_boot_s = _age_s(self._rebooted_at(baseline))
+            warm_up_s = startup_s(is_unattended=self.is_unattended) - since_boot_s
+        left_s = self._budget_left_s(baseline)
         if not self.is_unattended:
             left_s = min(left_s, warm_up_s)
         return RecoveryWaitPolicy(now + left_s, inventory.hold, inventory.settle, warm_up_s)
@@ -338,18 +423,20 @@ def _age_s(moment: datetime) -> float:
     return (datetime.now(UTC) - moment).total_seconds()
 
 
-def _names_of(problems: Iterable[StateRegression], memory: StoredHostRecord) -> Iterable[str]:
-    """Yield the names by which the checks know these items; a container's key is not its name."""
-    names = {
+def _names_in_checks(
+    problems: Iterable[StateRegression], record: StoredHostRecord
+) -> Iterable[str]:
+    """Return the names that checks use for these items; a container's key is not its name."""
+    container_names = {
         key: container.name
-        for good in memory.good
-        for key, container in (good.snapshot.state.containers.value or {}).items()
+        for baseline in record.good
+        for key, container in (baseline.snapshot.state.containers.value or {}).items()
     }
-    return (names.get(problem.subject, problem.subject) for problem in problems)
+    return (container_names.get(problem.subject, problem.subject) for problem in problems)
 
 
 def _is_usable_baseline(state: HostState, latest: HostStateSnapshot | None) -> bool:
-    """Reject a state from a boot or shutdown in progress, or with gaps that a recent one lacks."""
+    """Return false during a boot or shutdown, or for a state with more gaps than a recent one."""
     units = state.units.value
     if units and (units.state == "stopping" or (units.booting and units.age_s < LONGEST_BOOT_S)):
         return False

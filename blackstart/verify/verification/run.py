@@ -142,22 +142,26 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     twins = request.boot_twins(site.inventory, act, here, command, lambda: _for_twins(*check()))
     read, upgrade = check()
     inventory, now, today = upgrade.inventory, upgrade.now, began.date()
-    asked = upgrade.escalate_stopped_guests(read.findings) if when == AFTER else read.findings
+    checked = upgrade.escalate_stopped_guests(read.findings) if when == AFTER else read.findings
     observed = _observed_findings(request, read.observations)
     compared = (*observed, *upgrade.findings)
-    asked = (*reconcile_guest_findings(asked, compared, inventory, is_discovered=bool(named)),)
-    races = (it for test in twins.races for it in race_findings(test, _states(read).get(test.host)))
-    unmet = precondition_findings(read.preconditions, act, inventory, asked) if act else ()
-    every = (*deduplicate_findings(asked), *unmet, *compared, *twins.findings, *races)
-    found = _with_declarations(every, inventory, named, today, whole=not only_own)
+    checked = (*reconcile_guest_findings(checked, compared, inventory, is_discovered=bool(named)),)
+    races = (
+        finding
+        for test in twins.races
+        for finding in race_findings(test, _states(read).get(test.host))
+    )
+    unmet = precondition_findings(read.preconditions, act, inventory, checked) if act else ()
+    every = (*deduplicate_findings(checked), *unmet, *compared, *twins.findings, *races)
+    results = _with_declarations(every, inventory, named, today, whole=not only_own)
     if request.keeps_state or named is None:
-        found = _add_to_record(request, record, found, read, began, twins=twins)
-    found = with_blocking_races(_with_remedies(found, request, upgrade), twins.races)
+        results = _add_to_record(request, record, results, read, began, twins=twins)
+    results = with_blocking_races(_with_remedies(results, request, upgrade), twins.races)
     for outage in find_outages(read.clusters, inventory, known.memories, named):
-        found = [*map(outage.attribute, found)]
-    found, decision = _decide(request, found, inventory, observe, today)
+        results = [*map(outage.attribute, results)]
+    results, decision = _decide(request, results, inventory, observe, today)
     upgrade.decided(decision.verdict, request.twin_arguments)
-    findings, own = verify.sort_findings(decision, found), own_checks(request.checks)
+    findings, custom_checks = verify.sort_findings(decision, results), own_checks(request.checks)
     boots = _boots_to_show(request, observe, read.observations)
     offers_twin = not (request.twin_arguments or request.engine or request.rebooted_nodes)
     expected = _with_observed_boots(read.expected, read.observations, act, inventory)
@@ -170,17 +174,23 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         inventory.site,
         expected,
         new_finding_keys(findings, read_result(_file_of(request))),
-        own if only_own else None,
-        beside=describe_own_checks(asked) if own is not None and not only_own else "",
+        custom_checks if only_own else None,
+        beside=describe_own_checks(checked) if custom_checks is not None and not only_own else "",
         down=down,
         inventory=short_path(site.file) if site.file else "",
-        possible=None if act or only_own else _find_safe_reboot(found, decision, inventory, today),
+        possible=None
+        if act or only_own
+        else _find_safe_reboot(results, decision, inventory, today),
         overdue=tuple(record.overdue),
         hosts=record.hosts,
         save=free_name("home.yaml"),
         upgrade=tuple(upgrade.lines),
         after=request.after is not None,
-        changed={k: it for k, it in read.changed.items() if k not in twins.booted_hosts},
+        changed={
+            host: changes
+            for host, changes in read.changed.items()
+            if host not in twins.booted_hosts
+        },
         twins=(*twins.lines, *_twin_gaps(twins, everything=request.everything)),
         twin_booted=twins.booted,
         with_twin=_twin_command(request, upgrade, _states(read)) if offers_twin else "",
@@ -207,8 +217,10 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     details = {
         **({"outage": expected.model_dump(mode="json")} if expected else {}),
         "changed_services": read.changed,
-        "boot_tests": {host: it.model_dump(mode="json") for host, it in report.boot_tests.items()},
-        "reboots": [it.model_dump(mode="json") for it in boots],
+        "boot_tests": {
+            host: status.model_dump(mode="json") for host, status in report.boot_tests.items()
+        },
+        "reboots": [boot.model_dump(mode="json") for boot in boots],
         **({"clients": clients} if clients else {}),
         "clusters": [status.model_dump(mode="json") for status in result.clusters],
         **twins.document,
@@ -283,7 +295,7 @@ def _check(
 
 
 def _for_twins(read: CheckResults, upgrade: UpgradeVerifier) -> CheckedSite:
-    states = {host: seen.state for host, seen in read.observations.hosts.items()}
+    states = {host: observation.state for host, observation in read.observations.hosts.items()}
     return CheckedSite(upgrade.inventory, states, read.findings)
 
 
@@ -331,18 +343,18 @@ def _what_to_observe(
     )
 
 
-def _observed_findings(request: VerifyRequest, seen: HostObservations) -> list[Finding]:
-    findings = [*request.waited, *seen.findings]
-    findings += (it for host in seen.hosts.values() for it in host.findings)
+def _observed_findings(request: VerifyRequest, observations: HostObservations) -> list[Finding]:
+    findings = [*request.waited, *observations.findings]
+    findings += (finding for host in observations.hosts.values() for finding in host.findings)
     for node in request.returned_nodes:
-        findings += missing_comparison(node, seen)
+        findings += missing_comparison(node, observations)
     if named := request.target.named:
         findings += unresolved_name_findings(named, is_after=request.after is not None)
     return findings
 
 
 def _states(read: CheckResults) -> dict[str, HostState]:
-    observed = {host: seen.state for host, seen in read.observations.hosts.items()}
+    observed = {host: observation.state for host, observation in read.observations.hosts.items()}
     return {host: reading.state for host, reading in read.hosts.items()} | observed
 
 
@@ -363,7 +375,7 @@ def _describe_clients(
 def _add_to_record(  # noqa: PLR0913
     request: VerifyRequest,
     record: SiteStateStore,
-    found: list[Finding],
+    results: list[Finding],
     read: CheckResults,
     began: datetime,
     *,
@@ -373,27 +385,29 @@ def _add_to_record(  # noqa: PLR0913
     hosts = read.observations.hosts
     evidence = VerifyEvidence(
         began,
-        [it for it in found if not _is_of_one_run(it)],
+        [finding for finding in results if not _is_of_one_run(finding)],
         _states(read),
         {boot.host: boot for boot in _boots_to_record(read.observations)},
         whole=not request.only_own,
         observed=hosts.keys(),
-        accepted={host: seen.accepted for host, seen in hosts.items()},
+        accepted={host: observation.accepted for host, observation in hosts.items()},
         races={test.host: test for test in twins.races if not test.is_of_change},
         items=read.observations.items,
         accepted_paths=request.accepted,
     )
-    memories = with_twin_tests({host: seen.memory for host, seen in hosts.items()}, twins, began)
+    memories = with_twin_tests(
+        {host: observation.memory for host, observation in hosts.items()}, twins, began
+    )
     if (act := request.planned_act) and act.node:
         memories = with_planned_reboot(memories, act.node, began)
     elif act:
         memories = with_planned_cold_start(memories, request.planned_nodes, began)
-    return [*record.add(evidence, memories), *filter(_is_of_one_run, found)]
+    return [*record.add(evidence, memories), *filter(_is_of_one_run, results)]
 
 
-def _boots_to_record(seen: HostObservations) -> Iterator[ObservedBoot]:
+def _boots_to_record(observations: HostObservations) -> Iterator[ObservedBoot]:
     """Yield each host's latest boot, but that of a drill only if its verdict has changed."""
-    for observed in seen.hosts.values():
+    for observed in observations.hosts.values():
         boot, drill = observed.memory.boot, observed.memory.drill
         is_corrected = (
             boot and drill and boot.drill == drill.drill and boot.verdict != drill.verdict
@@ -402,19 +416,21 @@ def _boots_to_record(seen: HostObservations) -> Iterator[ObservedBoot]:
             yield boot
 
 
-def _with_each_cause_once(found: list[Finding], decision: GoNoGoDecision) -> list[Finding]:
-    distinct = without_repeated_offer_findings(without_repeated_findings(found, decision))
+def _with_each_cause_once(results: list[Finding], decision: GoNoGoDecision) -> list[Finding]:
+    distinct = without_repeated_offer_findings(without_repeated_findings(results, decision))
     return without_joined_checks(distinct, decision)
 
 
 def _with_remedies(
-    found: list[Finding], request: VerifyRequest, run: UpgradeVerifier
+    results: list[Finding], request: VerifyRequest, run: UpgradeVerifier
 ) -> list[Finding]:
     again = run.command(shlex.join(_operation_options(request.before, request.after)))
     again = again.replace("verify  ", "verify ", 1).strip()
     here = run.named.here if run.named else ()
-    found = [_with_accept_command(finding, again) for finding in found]
-    return [for_login(finding, run.inventory, here) for finding in with_timeout_cause(found, again)]
+    results = [_with_accept_command(finding, again) for finding in results]
+    return [
+        for_login(finding, run.inventory, here) for finding in with_timeout_cause(results, again)
+    ]
 
 
 def _with_accept_command(finding: Finding, again: str) -> Finding:
@@ -441,20 +457,20 @@ def _is_of_one_run(finding: Finding) -> bool:
 
 
 def _boots_to_show(
-    request: VerifyRequest, observe: HostObservationRequest | None, seen: HostObservations
+    request: VerifyRequest, observe: HostObservationRequest | None, observations: HostObservations
 ) -> tuple[ObservedBoot, ...]:
     """Return the reboots that this run has judged, and those that it was asked about."""
     return tuple(
         boot
-        for host, it in seen.hosts.items()
-        if observe and (boot := it.memory.boot)
+        for host, observation in observations.hosts.items()
+        if observe and (boot := observation.memory.boot)
         if boot != observe.memories[host].boot or host in request.returned_nodes
     )
 
 
 def _with_observed_boots(
     expected: ExplainedForecast | None,
-    seen: HostObservations,
+    observations: HostObservations,
     act: PlannedOperation | None,
     inventory: Inventory,
 ) -> ExplainedForecast | None:
@@ -462,7 +478,9 @@ def _with_observed_boots(
     if expected is None or act is None:
         return expected
     hosts = hosts_that_boot(inventory, ForecastOperation.from_operation(act))
-    boots = (it.memory.boot for host, it in seen.hosts.items() if host in hosts)
+    boots = (
+        observation.memory.boot for host, observation in observations.hosts.items() if host in hosts
+    )
     observed = tuple(boot for boot in boots if boot and not boot.drill)
     forecast = expected.forecast
     if forecast is not None:
@@ -471,12 +489,14 @@ def _with_observed_boots(
     return expected.model_copy(update={"observed": observed, "forecast": forecast})
 
 
-def _next_step(request: VerifyRequest, upgrade: UpgradeVerifier, seen: HostObservations) -> str:
+def _next_step(
+    request: VerifyRequest, upgrade: UpgradeVerifier, observations: HostObservations
+) -> str:
     if request.upgrade_stage == BEFORE:
         return f"after each upgrade: {upgrade.command('--after upgrade')}"
     if request.tries_change:
         return f"apply the change, then: {upgrade.command('').replace('  ', ' ', 1).strip()}"
-    if (act := request.planned_act) and seen.hosts.keys() & request.planned_nodes:
+    if (act := request.planned_act) and observations.hosts.keys() & request.planned_nodes:
         step = "switch the site off and on" if act.kind == COLD_START else f"reboot {act.node}"
         return f"{step}, then: {upgrade.command(f'--after {act}')}"
     return ""
@@ -495,8 +515,8 @@ def _with_declarations(
     judged = apply_not_applicable(
         findings, _without_idle_exceptions(inventory, findings), whole=whole
     )
-    found = [*judged, *expired_acceptance_findings(inventory, today)]
-    return found if named is None else [*named.adapt_findings(found)]
+    results = [*judged, *expired_acceptance_findings(inventory, today)]
+    return results if named is None else [*named.adapt_findings(results)]
 
 
 def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) -> Inventory:
@@ -513,7 +533,11 @@ def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) 
     wrong = {item.key for item in findings if item.verdict is not Verdict.PASS}
     entries = tuple(
         entry.model_copy(
-            update={"targets": tuple(it for it in entry.targets if (entry.check, it) in wrong)}
+            update={
+                "targets": tuple(
+                    target for target in entry.targets if (entry.check, target) in wrong
+                )
+            }
         )
         if entry.check == CAME_BACK or FindingOrigin.from_check_name(entry.check) in occasional
         else entry
@@ -538,7 +562,7 @@ def _twin_command(
 
 
 def _find_safe_reboot(
-    found: Iterable[Finding], decision: GoNoGoDecision, inventory: Inventory, today: date
+    results: Iterable[Finding], decision: GoNoGoDecision, inventory: Inventory, today: date
 ) -> str | None:
     """Return a single reboot that is a GO, if the site is unproven or fails only a cold start."""
     if decision.verdict is not Verdict.UNPROVEN and not decision.forbids_only_a_cold_start:
@@ -548,7 +572,7 @@ def _find_safe_reboot(
         (
             text
             for text in reboots
-            if decide(found, parse_act(text, inventory), inventory, today).verdict is Verdict.PASS
+            if decide(results, parse_act(text, inventory), inventory, today).verdict is Verdict.PASS
         ),
         None,
     )

@@ -37,12 +37,14 @@ def read_stops_in_guests(
     """Yield the keys of the losses inside guests that the guests' journals show to be stops."""
     present = guests_of(result.after)
     for key, guest in guests_of(result.before).items():
-        inner = {it.key: it.inner for it in lost if it.inner and it.guest_names[0] == guest.id}
+        inner = {
+            loss.key: loss.inner for loss in lost if loss.inner and loss.guest_names[0] == guest.id
+        }
         if inner and (before := result.before.guest_states.get(key)):
             with suppress(DriverError):  # without evidence, they remain losses
                 inside = guest_runner(runner, result.host, present.get(key, guest))
                 previous = read_previous_boot(inside, guest.id, before, inner.values(), settled_at)
-                yield from (key for key, it in inner.items() if previous.excuses(it, before))
+                yield from (key for key, loss in inner.items() if previous.excuses(loss, before))
 
 
 def excuse(host: str, keys: Iterable[str]) -> Iterator[Tolerance]:
@@ -52,32 +54,34 @@ def excuse(host: str, keys: Iterable[str]) -> Iterator[Tolerance]:
         yield Tolerance(path=path, reason="stopped on purpose", until=date.max)
 
 
-def deliberate_stops(result: RecoveryAssessment, good: PreRebootBaseline) -> list[StateRegression]:
+def deliberate_stops(
+    result: RecoveryAssessment, baseline: PreRebootBaseline
+) -> list[StateRegression]:
     """Return what the owner has stopped, with the command that starts it, or has removed."""
     stops = [problem for problem in result.warnings if problem.kind == STOPPED]
     for problem, _ in result.tolerated:
-        own = problem.inner or problem
-        if problem.key not in good.stopped or own.part == "podman":  # its unit is reported
+        inner = problem.inner or problem
+        if problem.key not in baseline.stopped or inner.part == "podman":  # its unit is reported
             continue
-        if problem.key in good.packages:
+        if problem.key in baseline.packages:
             continue
-        name = f"container {own.subject}" if own.part == "containers" else own.subject
+        name = f"container {inner.subject}" if inner.part == "containers" else inner.subject
         if guest := _guest_of(problem, result.after):
             name = f"in {guest.label}, {name}"
-            start = _start_command(own, result.after.guest_states[guest.key])
+            start = _start_command(inner, result.after.guest_states[guest.key])
             fix = on_its_node(guest, run_inside(guest, start))
         else:
-            fix = _start_command(own, result.after, result.before)
+            fix = _start_command(inner, result.after, result.before)
         what = "stopped on purpose, and is still off" if fix else "removed on purpose"
         stops.append(problem.model_copy(update={"text": f"{name} was {what}", "fix": fix}))
-    return [*stops, *_removed_packages(good)]
+    return [*stops, *_removed_packages(baseline)]
 
 
-def _removed_packages(good: PreRebootBaseline) -> Iterator[StateRegression]:
+def _removed_packages(baseline: PreRebootBaseline) -> Iterator[StateRegression]:
     """Yield each package that the owner has removed, with the units and ports that went with it."""
     items: dict[str, list[str]] = {}
-    for key, package in sorted(good.packages.items()):
-        if key in good.stopped:
+    for key, package in sorted(baseline.packages.items()):
+        if key in baseline.stopped:
             items.setdefault(package, []).append(
                 key.removeprefix("units/").replace("ports/", "port ")
             )
@@ -110,9 +114,9 @@ def _start_command(problem: StateRegression, state: HostState, *earlier: HostSta
     return start
 
 
-def stop_findings(result: RecoveryAssessment, good: PreRebootBaseline) -> Iterator[Finding]:
+def stop_findings(result: RecoveryAssessment, baseline: PreRebootBaseline) -> Iterator[Finding]:
     """Yield a warning for everything that the owner has stopped and may want to start again."""
-    for problem in deliberate_stops(result, good):
+    for problem in deliberate_stops(result, baseline):
         if problem.fix:
             yield Finding(
                 check=LEFT_STOPPED,
@@ -124,5 +128,5 @@ def stop_findings(result: RecoveryAssessment, good: PreRebootBaseline) -> Iterat
                 problem=problem.text,
                 fix=problem.fix,
                 items=(problem.subject,),
-                touches=(good.beside.host,) if good.beside else (),
+                touches=(baseline.beside.host,) if baseline.beside else (),
             )

@@ -51,7 +51,10 @@ class NeighbourReboot(Record):
 
 
 class PreRebootBaseline(Record):
-    """A state before a reboot, to which the host is not yet known to have returned for good.
+    """A host's state before a reboot, which is kept until the host has returned to it.
+
+    It has up to three stages: the reboot is not judged yet; some items are ``missing``; nothing is
+    missing, and the services that ``returned`` are watched until ``confirm_at``.
 
     Attributes:
         missing: The keys of what was lost or could not be read; ``None`` until the reboot has been
@@ -78,6 +81,16 @@ class PreRebootBaseline(Record):
     is_unclean: bool = False
     interrupted_jobs: tuple[str, ...] = ()
     is_of_drill: bool = False
+
+    @property
+    def is_judged(self) -> bool:
+        """Return whether a run has reached a verdict on the reboot."""
+        return self.missing is not None
+
+    @property
+    def is_recovered(self) -> bool:
+        """Return whether the reboot was judged, and nothing is missing any more."""
+        return self.missing == ()
 
     def without_confirmation(self) -> PreRebootBaseline:
         """Return this state as it is kept only for what is missing."""
@@ -130,6 +143,7 @@ class StoredHostRecord(Record):
     """Everything that the record has about one host.
 
     Attributes:
+        good: The baselines of its reboots that are still open, oldest first.
         boot: Its last judged reboot.
         twin: The verdict on its last twin.
         services: Since when each has been seen running.
@@ -155,19 +169,19 @@ class StoredHostRecord(Record):
     @property
     def is_starting(self) -> bool:
         """Return whether it has a reboot of its own that could not be judged yet."""
-        return any(good.missing is None and good.beside is None for good in self.good)
+        return any(not baseline.is_judged and baseline.beside is None for baseline in self.good)
 
     def valid_plan(self, now: datetime) -> PlannedReboot | None:
         """Return the planned reboot, unless it has expired."""
         return self.planned if self.planned and now - self.planned.at < PLAN_LASTS else None
 
     def in_boot(self, boot_id: str) -> StoredHostRecord:
-        """Return this memory for a boot. In a new one, the latest state becomes a good state."""
+        """Return this record for a boot. In a new one, the latest state becomes a baseline."""
         if self.latest is None or self.latest.boot_id == boot_id:
             return self
-        older = (good.without_confirmation() for good in self.good if good.missing != ())
-        good = (*older, PreRebootBaseline(snapshot=self.latest))
-        return self.model_copy(update={"latest": None, "pinned": None, "good": good})
+        older = (item.without_confirmation() for item in self.good if not item.is_recovered)
+        baselines = (*older, PreRebootBaseline(snapshot=self.latest))
+        return self.model_copy(update={"latest": None, "pinned": None, "good": baselines})
 
 
 def named_hosts_directory() -> Path:
