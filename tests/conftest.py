@@ -70,12 +70,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     parser.addoption(
         "--suite",
-        choices=("fast", "integration"),
-        help="only this suite (tests/suites.py); --for and --map always cover both",
+        choices=suites.SUITES,
+        help="only this suite (tests/suites.py); --for and --map always cover all",
     )
     parser.addoption(
         "--allow-skips",
-        choices=("any", "expected", "none"),
+        choices=("any", "expected", "history", "none"),
         default="any",
         help="fail the run on any other skip; tests/skips.py lists the expected ones",
     )
@@ -97,10 +97,10 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     """Narrow the paths for ``--for`` and ``--suite``, before any worker is started."""
     if config.option.changed or config.option.map:
         config.option.suite = None
-    if config.option.suite == "integration":
-        config.args = [str(file) for file in suites.integration_files(config.args)]
+    if (suite := config.option.suite) not in (None, "fast"):
+        config.args = [str(file) for file in suites.files_with_marker(config.args, suite)]
         if not config.args:
-            raise pytest.UsageError("--suite: these paths have no integration test")
+            raise pytest.UsageError(f"--suite: these paths have no {suite} test")
     if changed := [Path(name).resolve() for name in config.option.changed]:
         for path in changed:
             if not path.exists() or not path.is_relative_to(reach.ROOT):
@@ -122,24 +122,25 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Avoid importing files that have no fast test."""
-    return (config.option.suite == "fast" and suites.is_integration_path(collection_path)) or None
+    is_ignored = config.option.suite == "fast" and suites.is_integration_module(collection_path)
+    return is_ignored or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the suite, and run unit tests last, slow files first. ``--for`` keeps its order."""
+    """Select the suite, and run slow directories and files first. ``--for`` keeps its order."""
     if config.option.changed:
         return
-    if config.option.suite:
-        wanted = config.option.suite == "integration"
-        others = [item for item in items if suites.is_integration(item.nodeid) != wanted]
-        items[:] = [item for item in items if suites.is_integration(item.nodeid) == wanted]
+    if suite := config.option.suite:
+        others = [item for item in items if not suites.is_in_suite(item, suite)]
+        items[:] = [item for item in items if suites.is_in_suite(item, suite)]
         config.hook.pytest_deselected(items=others)
 
-    def sort_key(item: pytest.Item) -> tuple[bool, bool, int]:
+    def sort_key(item: pytest.Item) -> tuple[bool, bool, bool, int]:
         file = item.nodeid.partition("::")[0]
         is_unit = file.startswith("tests/unit/")
         # Mix the directories, so that the workers do not all wait for timeouts at once.
-        return is_unit, file not in LONG, zlib.crc32(file.encode()) if is_unit else 0
+        position = zlib.crc32(file.encode()) if is_unit else 0
+        return is_unit, not file.startswith("tests/machine/"), file not in LONG, position
 
     items.sort(key=sort_key)
 
@@ -194,7 +195,7 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
         return
     files = suites.files_in(config.args)
     if config.option.suite == "fast":
-        files = (file for file in files if not suites.is_integration_path(file))
+        files = (file for file in files if not suites.is_integration_module(file))
     worker = preloaded.share(files)
     for spec in specs:
         spec.python = worker

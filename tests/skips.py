@@ -7,6 +7,7 @@ from collections import Counter
 
 import pytest
 
+HISTORY = "the full git history"
 EXPECTED = {
     "another user, mostly root": r"needs root|^only root |^root can read ",
     "vendors' recorded answers in ../shared, which are not distributed": (
@@ -19,7 +20,7 @@ EXPECTED = {
         r"(user|network) namespace|\b(ICMP|ICMPv6|IPv6)\b"
     ),
     "another file system": r"^temporary files are on |^the root of a container ",
-    "the full git history": r"not in this clone's history",
+    HISTORY: r"not in this clone's history",
 }
 """What the fast tests may lack as an ordinary user in a plain clone, and the matching reasons."""
 
@@ -41,7 +42,8 @@ class Skips:
         if not report.skipped or hasattr(report, "wasxfail"):
             return
         reason = report.longrepr[2].removeprefix("Skipped: ")
-        if self.allowed != "none" and (need := classify(reason)):
+        need = classify(reason)
+        if need and self.allowed != "none" and (self.allowed != "history" or need == HISTORY):
             self.expected[need] += 1
         else:
             self.others.setdefault(reason, []).append(report.nodeid)

@@ -14,6 +14,7 @@ from tests.contract.etcd_members import EtcdMembers
 from tests.programs import needs
 
 pytestmark = [
+    pytest.mark.integration,
     needs("curl"),
     pytest.mark.skipif(not shutil.which("etcd"), reason="needs etcd on PATH"),
 ]

@@ -23,6 +23,8 @@ from tests.support.sites.loopback_site import LOCAL, Host, guest, host, shown_no
 from tests.support.vendors.pve_site import LOOPBACK, SiteNode, members_file
 from tests.support.vendors.recording_servers import blackstart, full_token
 
+pytestmark = pytest.mark.integration
+
 MOST = 12
 """Commands from nothing to GO."""
 NEXT = re.compile(r"^next:? +blackstart (.+)$", re.MULTILINE)

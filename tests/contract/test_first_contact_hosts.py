@@ -11,6 +11,8 @@ from ruamel.yaml import YAML
 from tests.support.sites.loopback_site import LOCAL, host
 from tests.support.sites.plain_hosts import Owner, plain
 
+pytestmark = pytest.mark.integration
+
 SECOND = "127.0.0.2"
 STORE = "127.0.0.3"
 MOST = 10

@@ -6,9 +6,13 @@ import json
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from tests.support.sites.loopback_site import LOCAL, half_a_cluster, host
 from tests.support.vendors.pve_site import LOOPBACK
 from tests.support.vendors.recording_servers import blackstart, full_token
+
+pytestmark = pytest.mark.integration
 
 GUESTS = 3
 HEIGHT, WIDTH = 24, 80

@@ -19,7 +19,7 @@ from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.support.sites.power_outage_site import Bench
 
-pytestmark = programs.needs("ipmi_sim")
+pytestmark = [pytest.mark.integration, programs.needs("ipmi_sim")]
 LINE = b"\x1b]104\x07\x1b[0;32m[    1.000000] \x1b[0mYou are in emergency mode.\r\n"
 
 

@@ -20,7 +20,7 @@ from tests import programs
 from tests.contract.ipmi_sim import PASSWORD, USER, Emulator, emulator
 from tests.support.sites.power_outage_site import Bench
 
-pytestmark = programs.needs("ipmi_sim")
+pytestmark = [pytest.mark.integration, programs.needs("ipmi_sim")]
 
 
 @pytest.fixture

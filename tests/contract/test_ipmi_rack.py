@@ -21,7 +21,7 @@ from tests import programs
 from tests.contract.ipmi_sim import PROGRAM
 from tests.support.rack.small_topology import SMALL
 
-pytestmark = programs.needs("ipmi_sim")
+pytestmark = [pytest.mark.integration, programs.needs("ipmi_sim")]
 ONE = replace(SMALL, machines=SMALL.machines[:1])
 START_S = 30.0
 PASSWORD = "sixteen-letters!"

@@ -246,6 +246,7 @@ def test_the_modules_of_the_api_are_loaded_once_for_a_batch(runner, tmp_path, mo
     assert found["a"][1] == found["b"][1]
 
 
+@pytest.mark.integration
 def test_with_only_a_login_guests_are_discovered_and_judged(node, tmp_path):
     node.change(100, onboot="0")
     (node.store / "images/101/disk.raw").unlink()
@@ -267,6 +268,7 @@ def test_with_only_a_login_guests_are_discovered_and_judged(node, tmp_path):
         assert "every_volume_is_on_its_store [wiki]" in done.stdout
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("key_is_known", [True, False])
 def test_discover_with_a_token_tries_ssh(node, tmp_path, pve_secrets, monkeypatch, key_is_known):
     monkeypatch.setenv("PVE_TOKEN", full_token(pve_secrets))

@@ -11,6 +11,8 @@ import pytest
 from tests.support.sites.loopback_site import LOCAL, Host, host
 from tests.support.sites.plain_hosts import Owner, plain
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def web(tmp_path: Path) -> Iterator[Host]:

@@ -23,7 +23,7 @@ from tests.support.invariants.drill_evidence import put, seen
 from tests.support.invariants.virtual_addresses import UNPROVEN, held, moved
 from tests.support.vendors.fake_virsh import AGENT_SILENT, MAC, NO_AGENT, site
 
-pytestmark = needs("ip", "ping")
+pytestmark = [pytest.mark.integration, needs("ip", "ping")]
 
 NETWORK = f"""\
 set -e

@@ -20,7 +20,7 @@ from tests.support.paths import ROOT
 
 __all__ = ["host"]  # fixtures
 
-pytestmark = needs("ip", "sshd", "ssh-keygen")
+pytestmark = [pytest.mark.integration, needs("ip", "sshd", "ssh-keygen")]
 
 PAGE = (ROOT / "docs/how-to/ci.md").read_text()
 (WORKFLOW,) = map(YAML(typ="safe", pure=True).load, re.findall(r"(?s)```yaml\n(.*?)```", PAGE))

@@ -21,7 +21,12 @@ from tests.support.machines.drill_host import (
 )
 from tests.support.servers.dask_cluster import until
 
-pytestmark = [needs("ip", "sshd", "ssh-keygen"), pytest.mark.timeout(2 * TIMEOUT_S)]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.smoke,
+    needs("ip", "sshd", "ssh-keygen"),
+    pytest.mark.timeout(2 * TIMEOUT_S),
+]
 ANY_DECISION = (0, 1, 3)
 """The test host is a container with this computer's programs, so its checks may not all pass."""
 TESTED_ELSEWHERE = {"rack", "schedule"}

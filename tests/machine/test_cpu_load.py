@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from blackstart.drills.faults.cpu_load import load_cpu
 from tests.machine.fault_lifecycle import bench
+
+pytestmark = pytest.mark.integration
 
 LOOPS = "grep -l 'while :; d[o]' /proc/[0-9]*/cmdline 2>/dev/null | wc -l"
 

@@ -16,6 +16,8 @@ from blackstart.model.faults.deadman import FIRED, DeadManTimer
 from blackstart.model.faults.undo import RunCustomUndoStep, StartGuestStep, StartUnitStep
 from tests.support.machines.machine import Machine, machine
 
+pytestmark = pytest.mark.integration
+
 HOST, LEASE_S, TICK_S = "one", 3, 1
 WITHIN_S = 60.0
 MAAS = StartUnitStep(unit="maas.service")

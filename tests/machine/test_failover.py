@@ -17,7 +17,11 @@ from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.machines.running_site import empty_network, run_ip
 from tests.support.servers.sshd import SSHD, make_key
 
-pytestmark = needs("ip", "sshd", "ssh-keygen", "keepalived")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.smoke,
+    needs("ip", "sshd", "ssh-keygen", "keepalived"),
+]
 HOSTS = {"a": 10, "b": 11}
 SITE = """\
 site: lab

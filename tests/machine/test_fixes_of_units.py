@@ -12,6 +12,8 @@ from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
 from tests.support.checks.host_boots import answers, checks
 from tests.support.machines.machine import Machine, machine
 
+pytestmark = pytest.mark.integration
+
 RUNS = ("[Service]", "Type=exec", "ExecStart=/bin/sleep infinity")
 INSTALL = ("[Install]", "WantedBy=multi-user.target")
 

@@ -10,6 +10,8 @@ import pytest
 from blackstart.practice.rack.seed.files import TREES
 from tests.support.common.privileges import need_namespaces
 
+pytestmark = pytest.mark.integration
+
 PROGRAM = TREES / "hypervisor/usr/lib/blackstart-rack/guest"
 SCENE = """\
 mount -t sysfs sysfs /sys

@@ -11,6 +11,8 @@ from blackstart.pace import paced
 from tests.support.machines.hypervisor import hypervisor
 from tests.support.machines.machine import Machine
 
+pytestmark = pytest.mark.integration
+
 PROGRAM = "/usr/lib/blackstart-rack/guest"
 WHY = "/usr/lib/blackstart-rack/why"
 NSPAWN = "/usr/bin/systemd-nspawn"

@@ -37,6 +37,8 @@ from tests.support.vendors.incus_recordings import (
     site,
 )
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def genuine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:

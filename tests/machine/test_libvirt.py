@@ -26,6 +26,8 @@ from tests.support.machines.machine import Machine
 from tests.support.vendors.libvirt_hook_cases import CASES
 from tests.support.vendors.libvirt_recordings import VERSIONS, declared, recorded, site
 
+pytestmark = pytest.mark.integration
+
 OFF, RUNS = (False, False, True), (True, False, True)
 
 

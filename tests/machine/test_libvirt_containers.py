@@ -25,6 +25,8 @@ from tests.support.vendors.libvirt_recordings import site
 
 from .containers import ask, container_host, prepare, set_scene
 
+pytestmark = pytest.mark.integration
+
 BOOT_S = 60.0
 
 

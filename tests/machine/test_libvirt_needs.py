@@ -18,7 +18,7 @@ from tests.support.machines.libvirt_guests import ask, card, disk, domain, uuid
 from tests.support.machines.libvirtd import EMULATOR, libvirt_host, start, virsh
 from tests.support.machines.machine import Machine
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(1800)]
 
 NOW, AT_BOOT = ("images_are_there", "needs_of_domains_are_there"), ("needs_of_domains_come_back",)
 TUN = "mkdir -p /dev/net && mknod /dev/net/tun c 10 200"

@@ -30,6 +30,8 @@ from tests.support.servers.monitor_servers import (
 )
 
 pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.smoke,
     needs("prometheus", "prometheus-alertmanager"),
     pytest.mark.skipif(os.geteuid() != 0, reason="a PID namespace needs root"),
 ]

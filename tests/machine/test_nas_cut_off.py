@@ -15,7 +15,7 @@ from blackstart.drills.faults.nas_cut_off import BlockServerTrafficStep, cut_off
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
-pytestmark = needs("ip", "nft")
+pytestmark = [pytest.mark.integration, needs("ip", "nft")]
 OWNERS = "nft 'add table inet own; add chain inet own out { type filter hook output priority 0; }'"
 ROW = {"target": "/mnt/media", "source": "nas1:/srv/media", "fstype": "nfs4"}
 SERVER = "[Socket]\nListenStream=2049\nListenStream=445\nNetworkNamespacePath=/run/netns/far"

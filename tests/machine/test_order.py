@@ -11,6 +11,8 @@ from blackstart.model.hosts.units import LoadedSystemdUnit, units_ordered_before
 from blackstart.observe.collect.host.units import UNITS, read_units
 from tests.support.machines.machine import Machine, machine
 
+pytestmark = pytest.mark.integration
+
 DOCKER = "docker.service"
 
 

@@ -23,6 +23,8 @@ from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.integration
+
 SENTINEL, LOG = "/var/photos/.sentinel", "/var/photos/db.log"
 COPY = 'cp -a --parents /var/photos "$INTO"'
 WITHIN_S = 60.0

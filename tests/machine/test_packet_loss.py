@@ -15,7 +15,7 @@ from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
 PROGRAMS = ("ip", "nft", "ping", "tc")
-pytestmark = needs(*PROGRAMS)
+pytestmark = [pytest.mark.integration, needs(*PROGRAMS)]
 OWNERS = "nft 'add table inet own; add chain inet own in { type filter hook input priority 0; }'"
 STATE = "nft list ruleset; tc qdisc show"
 TBF = "tbf rate 1gbit burst 1m latency 1s"

@@ -14,6 +14,8 @@ from blackstart.predict.forecast.read_boots import FINISHED_IN_CONTAINER
 from tests.support.hosts.past_boots import observed
 from tests.support.machines.machine import Machine, machine
 
+pytestmark = pytest.mark.integration
+
 BOUND_S = paced(60.0)
 SECRET = "hunter2"
 # As container managers do, it gets a boot id of its own.

@@ -13,7 +13,7 @@ from blackstart.model.faults.undo import RedeployComposeProjectStep
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
-pytestmark = needs("ip")
+pytestmark = [pytest.mark.integration, needs("ip")]
 STATE = "ip -4 -o address show dev eno1 | cut -d' ' -f7; ip -4 route show default"
 
 

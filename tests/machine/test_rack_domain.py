@@ -18,6 +18,8 @@ from tests.support.machines.machine import Machine
 
 from .containers import ask, container_host
 
+pytestmark = pytest.mark.integration
+
 BOOT_S = 60.0
 GUEST = next(guest for guest in LIBVIRT.guests if guest.name == "app1")
 PROGRAM = "/usr/lib/blackstart-rack/guest"

@@ -9,7 +9,6 @@ import sys
 
 import pytest
 
-from blackstart.observe.hoststate import remote
 from tests.programs import needs
 from tests.support.machines.drill_host import (
     SCENARIO,
@@ -21,7 +20,12 @@ from tests.support.machines.drill_host import (
 __all__ = ["host"]  # fixtures
 
 
-pytestmark = [needs("ip", "sshd", "ssh-keygen"), pytest.mark.timeout(2 * TIMEOUT_S)]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.smoke,
+    needs("ip", "sshd", "ssh-keygen"),
+    pytest.mark.timeout(2 * TIMEOUT_S),
+]
 
 LOG_COMMAND = """\
 printf '%s\\0' "$SSH_ORIGINAL_COMMAND" >>/var/lib/commands
@@ -70,7 +74,7 @@ def test_restart_takes_at_most_four_state_reads_and_37_commands(host, tmp_path):
 
     commands = (data / "commands").read_text().split("\0")[:-1]
     # The lease is renewed by the clock, so the number of its commands depends on the host's speed.
-    lease_commands = [command for command in commands if command.startswith("lease=")]
+    lease_commands = [command for command in commands if "/run/blackstart-lease" in command]
     print(f"{len(commands)} commands, of which {len(lease_commands)} for the lease")
-    assert 3 <= commands.count(remote.COMMAND) <= 4
+    assert 3 <= sum("@@report" in command for command in commands) <= 4  # runs of the agent
     assert len(commands) - len(lease_commands) <= 37

@@ -29,6 +29,8 @@ from tests.support.machines.rehearsal import (
     turn,
 )
 
+pytestmark = pytest.mark.integration
+
 LEAK = """\
 bridge=$(ls /sys/class/net | grep ^bsr) && ip link add leak type veth peer name other &&
 trap 'ip link delete leak; nft delete table netdev seen' EXIT &&

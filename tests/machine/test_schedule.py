@@ -12,6 +12,8 @@ import pytest
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 SITE = """\
 site: lab
 domain: lab.test
@@ -40,6 +42,7 @@ def blackstart(host: Machine, words: str) -> tuple[int, str]:
     return done.exit_code, done.stdout + done.stderr
 
 
+@pytest.mark.smoke
 def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> None:
     added = "add soon --inventory site.yaml --on '*:*:0/20' -- -k node_reboot"
     code, said = blackstart(host, added)

@@ -13,6 +13,8 @@ from blackstart.model.hosts.service_units import MAAS_UNITS
 from tests.machine.fault_lifecycle import Bench, bench
 from tests.programs import needs
 
+pytestmark = pytest.mark.integration
+
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 
 

@@ -11,6 +11,8 @@ from blackstart.drills.faults.service_kill import kill_service
 from blackstart.errors import Rejected, ScenarioError
 from tests.machine.fault_lifecycle import Bench, bench
 
+pytestmark = pytest.mark.integration
+
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 UNITS = {
     "sturdy.service": (*RUNS, "Restart=on-failure"),

@@ -17,6 +17,8 @@ from blackstart.observe.collect.host.services import STARTUP_S
 from tests.support.checks.host_boots import answers
 from tests.support.machines.machine import machine
 
+pytestmark = pytest.mark.integration
+
 UNITS = "/etc/systemd/system"
 NAMES = ("refused", "unit_needs", "unit_loading", "changed_services")
 SLEEP = "ExecStart=/bin/sleep infinity"

@@ -12,6 +12,8 @@ from blackstart.observe.services.choice import choose
 from blackstart.observe.services.collect import read_services
 from tests.machine.fault_lifecycle import Bench, bench
 
+pytestmark = pytest.mark.integration
+
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 UNITS = {
     "base.service": RUNS,

@@ -21,6 +21,8 @@ from blackstart.errors import TimedOut
 from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.servers.sshd import SSHD, free_port, make_key
 
+pytestmark = pytest.mark.integration
+
 PASSWORD = "correct 'horse' $battery"
 SETUP = """\
 set -e

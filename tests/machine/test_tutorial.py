@@ -11,6 +11,8 @@ from tests.support.machines.drill_host import TIMEOUT_S, shell
 from tests.support.machines.tutorial import tutorial_site
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 PAGE = (ROOT / "docs/tutorial/first-drill.md").read_text()
 STEPS = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)```)?", PAGE)
 """Each block of commands, with its sample output if the page has one."""

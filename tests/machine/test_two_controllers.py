@@ -17,7 +17,11 @@ from tests.support.machines.drill_host import TIMEOUT_S, host, shell
 
 __all__ = ["host"]  # fixtures
 
-pytestmark = [needs("ip", "sshd", "ssh-keygen"), pytest.mark.timeout(2 * TIMEOUT_S)]
+pytestmark = [
+    pytest.mark.integration,
+    needs("ip", "sshd", "ssh-keygen"),
+    pytest.mark.timeout(2 * TIMEOUT_S),
+]
 
 DRILL = ("drill", "--arm", "lab", "scenarios")
 LEFTOVERS = "find /run /etc/systemd /var/lib -name '*blackstart*' 2>/dev/null; true"

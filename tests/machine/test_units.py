@@ -18,6 +18,8 @@ from tests.support.machines.machine import Machine, machine
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.integration
+
 RUNS = ("[Service]", "ExecStart=/bin/sleep infinity")
 
 

@@ -18,6 +18,8 @@ from blackstart.predict.upgrades.job_log import UpgradeLogSummary
 from blackstart.predict.upgrades.jobs import SHELL
 from tests.support.machines.machine import Machine, machine
 
+pytestmark = pytest.mark.integration
+
 PLACE = "/var/cache/apt/archives/blackstart-upgrade"
 EMPTY = f"""\
 mkdir -p /var/lib/dpkg/updates /var/lib/dpkg/info /var/lib/apt/lists/partial /var/log/apt {PLACE}

@@ -18,6 +18,8 @@ from blackstart.observe.hoststate.read import EVERYTHING, HostStateReader
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 BOUND_S = 180.0
 OWN_ETC = """
 mkdir -p /var/etc/systemd /var/lib/dpkg/updates /var/lib/dpkg/info /var/log /var/site/checks

@@ -12,6 +12,8 @@ from tests.support.machines.machine import WRITABLE_ETC, machine
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import SSHD, make_key
 
+pytestmark = pytest.mark.integration
+
 TIMEOUT_S = 300.0
 UNIT = "blackstart-watch@lab"
 SITE = """\

@@ -17,7 +17,11 @@ from tests.support.paths import ROOT
 
 __all__ = ["host"]  # fixtures
 
-pytestmark = [needs("ip", "sshd", "ssh-keygen"), pytest.mark.timeout(2 * TIMEOUT_S)]
+pytestmark = [
+    pytest.mark.integration,
+    needs("ip", "sshd", "ssh-keygen"),
+    pytest.mark.timeout(2 * TIMEOUT_S),
+]
 
 PAGE = (ROOT / "docs/how-to/workloads.md").read_text()
 EXAMPLES = re.findall(r"(?s)```python\n(.*?)```", PAGE)
@@ -146,6 +150,7 @@ def test_postgresql(host, drill):
     assert 3 < summary["workloads"][0]["data"]["acknowledged"] <= rows
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize(
     ("sessions", "password", "verdict", "logins"),
     [

@@ -9,6 +9,8 @@ import pytest
 from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 SITES = ROOT / "tests/sites"
 INVENTORIES = [
     *(ROOT / f"inventory/{name}.yaml" for name in ("rack-libvirt", "example-homelab")),

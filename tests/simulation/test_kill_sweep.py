@@ -15,6 +15,8 @@ from tests.simulation.kill_sweep import sweep, sweep_forgetting, sweep_proving_n
 from tests.support.drills.fault_families import FAMILIES, fault_of
 from tests.support.drills.kill_points import scratch
 
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
 
 @pytest.fixture
 def root() -> Iterator[Path]:

@@ -168,6 +168,7 @@ sys.addaudithook(watch)
 """
 
 
+@pytest.mark.integration
 def test_simulation_contacts_no_host_reads_no_secret_and_writes_only_reports(
     tmp_path: Path,
 ) -> None:

@@ -29,7 +29,7 @@ from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 from tests.support.servers.notification_receiver import Receiver
 
-pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
+pytestmark = [pytest.mark.integration, pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")]
 CONFTEST = f"""
 import json, os, signal, sys
 from pathlib import Path

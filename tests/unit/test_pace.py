@@ -53,6 +53,7 @@ def bounds(slowness: str) -> list[float]:
     return [float(bound) for bound in json.loads(done.stdout)]
 
 
+@pytest.mark.integration
 def test_the_bounds_of_a_process_follow_the_computer() -> None:
     usual, slow = bounds(""), bounds("3")
     assert slow == [pytest.approx(3 * bound, abs=1) for bound in usual]

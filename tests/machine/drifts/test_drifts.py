@@ -10,6 +10,8 @@ from .experiment import Results, run_experiment
 from .host import KINDS, healthy_host
 from .table import CRITICAL, DRIFTS, NOT_SHOWN, Drift
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture(scope="module")
 def results_of(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Results]:

@@ -32,6 +32,8 @@ from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 from tests.support.vendors.pve_responses import data
 
+pytestmark = pytest.mark.integration
+
 WHOLE_S, GREET_S, KEPT_S = 12.0, 3.0, 2.0
 
 

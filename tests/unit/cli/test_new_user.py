@@ -19,6 +19,8 @@ from tests.support.sites import site_loader
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
 
+pytestmark = pytest.mark.integration
+
 MOST_COMMANDS = 10
 SIMULATED = """
 from contextlib import contextmanager

@@ -11,9 +11,13 @@ import threading
 import time
 from pathlib import Path
 
+import pytest
+
 from tests.support.common.terminal import read_all
 from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.integration
 
 SCENARIO = """
 import os, termios

@@ -458,6 +458,7 @@ def test_checks_directory_in_the_package_is_a_link_to_the_one_in_the_repository(
     assert CHECKS[1].resolve() == ROOT / "checks"
 
 
+@pytest.mark.integration
 def test_installed_package_runs_its_checks_without_a_checkout(home: Home, tmp_path: Path) -> None:
     """From an empty folder, with no checkout beside it."""
     installed = tmp_path / "site-packages" / "blackstart"

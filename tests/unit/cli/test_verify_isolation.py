@@ -158,6 +158,7 @@ def test_plain_pytest_is_unproven_when_a_hook_removes_shipped_checks(home, pytes
     assert "kept shipped checks from running" in result.stdout.str()
 
 
+@pytest.mark.integration
 def test_python_files_in_the_working_directory_do_not_shadow_modules_that_verify_imports(home):
     for name in ("secrets", "typing", "json", "pytest", "click", "statistics", "checks/ipaddress"):
         (home.path / f"{name}.py").write_text("open('shadowed', 'a').write(__name__)\n")

@@ -29,7 +29,10 @@ from blackstart.observe.probes.plan import probes_for
 from tests import programs
 from tests.support.servers.sshd import free_port, make_key, running
 
-pytestmark = programs.needs("ssh", "ssh-add", "ssh-agent", "ssh-keygen", "sshd")
+pytestmark = [
+    pytest.mark.integration,
+    programs.needs("ssh", "ssh-add", "ssh-agent", "ssh-keygen", "sshd"),
+]
 ME = pwd.getpwuid(os.getuid()).pw_name
 PLAIN = default_ssh_access(None, None, None)
 

@@ -15,6 +15,8 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Usag
 
 from .bmc import CONTROL, PASSWORD, PRIVILEGE, STATUS, USER, Answers, answering
 
+pytestmark = pytest.mark.integration
+
 ON, OFF = (0, 0x01, 0, 0), (0, 0x00, 0, 0)
 DONE = (0,)
 

@@ -23,6 +23,8 @@ from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import publish as monitoring
 from tests.support.reports.drill_directory import Story, make
 
+pytestmark = pytest.mark.integration
+
 ENTITIES = 6
 KEPT_S = 60.0
 """paho waits for ever for a message that the broker does not have."""

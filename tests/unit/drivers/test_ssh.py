@@ -21,6 +21,8 @@ from blackstart.errors import DriverError, TimedOut, Unreachable
 from tests.support.servers import sshd as server
 from tests.support.servers.sshd import Sshd
 
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
 PATIENT_S = 60
 """For a command that ends by itself: a bound for the slowest machine, which nothing waits out."""
 

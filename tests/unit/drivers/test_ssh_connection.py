@@ -28,6 +28,8 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from tests.support.servers.sshd import Sshd, free_port, make_key
 
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
 
 def refusal(target: SshTarget, *, timeout_s: float = 10) -> DriverError:
     """What a runner says of a host; it must say no."""

@@ -15,6 +15,8 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import Unreachable
 from tests.support.servers.sshd import Sshd
 
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
 TIMEOUT_S = 60
 
 

@@ -23,6 +23,8 @@ from blackstart.plugin import census, engine
 from tests.support.servers import sshd
 from tests.support.servers.dask_cluster import BOUND_S, Cluster, until
 
+pytestmark = pytest.mark.integration
+
 HOSTS_OF_SITE = {"box": "127.0.0.1", "store": "127.0.0.2", "router": "127.0.0.3"}
 
 

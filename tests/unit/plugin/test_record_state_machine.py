@@ -165,6 +165,7 @@ TestOwnerTests.settings = settings(
 )
 
 
+@pytest.mark.integration
 @pytest.mark.parametrize("case", CASES, ids="-".join)
 def test_each_problem_outlasts_the_pass_of_a_namesake(case, request):
     machine = OwnerTests()

@@ -5,6 +5,8 @@ import pytest
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import run
 
+pytestmark = pytest.mark.integration
+
 
 def test_real_drills_run_in_one_process(pytester):
     result = run(pytester, "-n2", "--arm=lab", "-k", "reboot", start=inline_pytest.run_forked)

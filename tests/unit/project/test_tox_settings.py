@@ -34,7 +34,7 @@ def test_release_environment_runs_all_fixes_once() -> None:
     settings = ConfigParser(interpolation=None)
     settings.read(ROOT / "tox.ini")
     assert settings["testenv:release"]["commands"].count("{[parallel]fixes}\n") == 1
-    assert not suites.is_integration("tests/fixes")
+    assert suites.files_with_marker([str(ROOT / "tests/fixes")], "integration") == []
 
 
 def test_files_with_special_scheduling_exist() -> None:
@@ -53,12 +53,9 @@ def test_readme_has_the_commands_that_ci_runs(name: str) -> None:
     assert re.search(command, (ROOT / "README.md").read_text(), re.MULTILINE)
 
 
-@pytest.mark.parametrize("entry", suites.INTEGRATION)
-def test_each_listed_integration_test_exists(entry: str) -> None:
-    path, _, name = entry.partition("::")
-    assert (ROOT / path).exists()
-    if name:
-        assert re.search(rf"^(def|class) {name}\b", (ROOT / path).read_text(), re.MULTILINE)
+def test_machine_tests_are_integration_tests() -> None:
+    files = suites.files_in([str(ROOT / "tests/machine")])
+    assert [file.name for file in files if not suites.is_integration_module(file)] == []
 
 
 def collected(*options: str) -> set[str]:

@@ -17,6 +17,8 @@ from tests.support.common import wheel
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 SIMULATED = f"""
 import sys
 import pytest

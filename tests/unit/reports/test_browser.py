@@ -24,7 +24,7 @@ from tests.support.sites import graph_sites, power_sites
 from tests.support.verify.scripted_host import scripted_home
 from tests.unit.reports.browser import PHONE, SCREEN, Browser, served
 
-pytestmark = pytest.mark.usefixtures("without_pictures")
+pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("without_pictures")]
 
 ODD = "<img src='http://192.0.2.1/x.png'><script src='http://192.0.2.1/x.js'></script>"
 WRONG = Judgement(name="guests-boot", target="k3s1", verdict=Verdict.FAIL, reason=ODD)

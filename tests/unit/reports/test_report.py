@@ -32,6 +32,7 @@ def program(path: Path, script: str) -> Path:
     return path
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("allure")
 def test_report_is_rendered_from_drill_journals_without_allure_results(tmp_path: Path) -> None:
     for number, story in enumerate((told.PASSED, told.FAILED, told.CRASHED)):
@@ -45,6 +46,7 @@ def test_report_is_rendered_from_drill_journals_without_allure_results(tmp_path:
     assert not (tmp_path / "results").exists(), "what was made up leaves nothing behind"
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("allure", "without_pictures")
 def test_rendering_the_report_again_counts_each_drill_once(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.PASSED, 0)
@@ -57,6 +59,7 @@ def test_rendering_the_report_again_counts_each_drill_once(tmp_path: Path) -> No
     assert first["testResults"].keys() == second["testResults"].keys(), "one line of history"
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("allure", "without_pictures")
 def test_report_combines_live_results_with_a_crashed_drill_of_the_same_run(
     tmp_path: Path, live_results: Path
@@ -75,6 +78,7 @@ def test_report_combines_live_results_with_a_crashed_drill_of_the_same_run(
     assert (index.parent / "data").is_dir()
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("allure", "without_pictures")
 def test_report_command_prints_the_location_of_the_report_and_how_to_open_it(
     tmp_path: Path,

@@ -206,6 +206,7 @@ def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
     assert shorten_reason("with level=5 source=nas: lost") == "with level=5 source=nas: lost"
 
 
+@pytest.mark.integration
 @pytest.mark.usefixtures("allure")
 def test_allure_counts_latest_results_and_has_earlier_runs_as_history():
     other = Story(node="pve2", held_s=0.0)

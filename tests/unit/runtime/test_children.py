@@ -16,6 +16,8 @@ from blackstart.runtime.invocation import module_command, pytest_command
 from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
 
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
 SCENARIO = """
 import os, time
 from pathlib import Path

@@ -10,6 +10,8 @@ import pytest
 
 from blackstart.runtime.installation import install_command
 
+pytestmark = pytest.mark.integration
+
 RACK = """
 sys.modules["aiohttp"] = None
 sys.argv = ["blackstart", "rack", "status"]

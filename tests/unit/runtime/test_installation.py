@@ -44,6 +44,7 @@ def wheel_of(name: str, folder: Path) -> None:
         made.writestr(f"{about}/RECORD", "")
 
 
+@pytest.mark.integration
 def test_the_printed_command_installs_with_pip_and_without(tmp_path: Path) -> None:
     wheel_of("missing", tmp_path)
     home = tmp_path / "an environment; of one's own"

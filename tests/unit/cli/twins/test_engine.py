@@ -22,7 +22,7 @@ from tests.unit.cli.twins import jobs
 from tests.unit.copies.twin.conftest import qemu  # noqa: F401
 
 TIMEOUT_S = 600
-pytestmark = pytest.mark.timeout(2 * TIMEOUT_S)
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(2 * TIMEOUT_S)]
 
 
 @pytest.fixture(scope="module")
@@ -102,6 +102,7 @@ def assert_blocks_are_freed(site, twin):
     assert [it for it in files if b"grub rescue>" in it.read_bytes() or it.suffix == ".png"] == []
 
 
+@pytest.mark.smoke
 @pytest.mark.usefixtures("boot_sectors")
 def test_twins_are_assigned_to_workers_by_memory_and_rerun_if_a_worker_is_killed(site):
     workers = site.workers("MEMORY=1e9", "MEMORY=4e9")

@@ -8,9 +8,13 @@ import termios
 import threading
 from contextlib import contextmanager
 
+import pytest
+
 from tests.support.common.terminal import read_all
 from tests.support.copies.twin_host import wait_until
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.integration
 
 COMMAND = """
 import fcntl, sys, termios, time

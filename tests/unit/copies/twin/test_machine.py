@@ -18,6 +18,8 @@ from tests.support.copies import twin_host
 from tests.support.copies.twin_host import boot_sector, cache_of, wait_until
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 PROMPT = "grub rescue> "
 
 

@@ -16,6 +16,8 @@ import pytest
 from blackstart.drills.faults.memory_fill import CHUNK_MIB, STUCK_S, FillMemoryStep
 from tests.support.common.privileges import need_namespaces
 
+pytestmark = pytest.mark.integration
+
 MIB = 64
 MUCH_MIB = 1024
 WRITTEN_MIB = 192

@@ -40,6 +40,8 @@ from tests.support.sites.discovered_hosts import (
 from tests.support.vendors.pve_recorded_cluster import Typed, genuine, typed
 from tests.support.vendors.pve_responses import needs_captures
 
+pytestmark = pytest.mark.integration
+
 
 def written(done: Typed) -> Inventory:
     """What it wrote: an inventory in which nothing may be broken."""

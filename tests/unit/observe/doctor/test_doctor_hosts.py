@@ -23,6 +23,8 @@ from tests.support.servers.sshd import free_port
 from tests.support.sites.doctor_site import MAC, contacts, declared, only
 from tests.support.vendors.fake_virsh import Host
 
+pytestmark = pytest.mark.integration
+
 ME = pwd.getpwuid(os.getuid()).pw_name
 
 

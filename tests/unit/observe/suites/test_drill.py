@@ -27,6 +27,8 @@ from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 
+pytestmark = pytest.mark.integration
+
 TEST = "test_app.py::test_app_is_ready[ssh://a1]"
 SUITE = """
 import pytest

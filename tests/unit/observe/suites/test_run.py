@@ -14,6 +14,8 @@ from blackstart.observe.suites.model import PytestSuite, PytestSuiteHosts
 from blackstart.observe.suites.run import run_suite
 from tests.support.servers.sshd import make_key
 
+pytestmark = pytest.mark.integration
+
 HOSTS = PytestSuiteHosts({"box": "box", "box.home.arpa": "box", "192.0.2.9:2222": "box"}, ("box",))
 
 

@@ -25,6 +25,8 @@ from blackstart.practice.replay import rack_control
 from blackstart.practice.replay.rack_control import RackReplayEnvironment
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.integration
+
 RACK_COMMAND = """
 import sys
 with open("said", "a") as said:

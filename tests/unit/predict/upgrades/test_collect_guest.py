@@ -28,6 +28,8 @@ from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.servers.repositories import Registry, Web, isolate, web
 from tests.support.servers.tls_server import Reply
 
+pytestmark = pytest.mark.integration
+
 needs_apt = pytest.mark.skipif(shutil.which("apt-get") is None, reason="it needs apt-get")
 QM = """\
 import json, subprocess, sys

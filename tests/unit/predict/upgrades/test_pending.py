@@ -192,6 +192,7 @@ def troubled(tmp_path_factory: pytest.TempPathFactory) -> PendingUpgrade:
     return host
 
 
+@pytest.mark.integration
 @needs_apt
 class TestRealApt:
     def test_apt_plan_lists_changes_held_packages_and_sizes(self, troubled: PendingUpgrade) -> None:

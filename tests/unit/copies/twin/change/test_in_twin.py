@@ -13,6 +13,8 @@ from tests.support.copies.twin_host import wait_until
 from tests.support.servers.repositories import Registry
 from tests.unit.copies.twin.upgrade.conftest import system  # noqa: F401 - a fixture
 
+pytestmark = pytest.mark.integration
+
 
 @pytest.fixture
 def twin(system):  # noqa: F811

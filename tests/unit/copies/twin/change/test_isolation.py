@@ -26,7 +26,7 @@ from tests.support.copies import twin_host
 from tests.support.copies.twin_host import wait_until
 from tests.support.servers import sshd
 
-pytestmark = programs.needs("ssh", "sshd", "ssh-agent", "ssh-add")
+pytestmark = [pytest.mark.integration, programs.needs("ssh", "sshd", "ssh-agent", "ssh-add")]
 CHANGE = "'touch $DISK/changed'"
 
 

@@ -17,13 +17,16 @@ from blackstart.copies.twin.reader import LARGEST_READ, RemoteDiskReader
 from blackstart.errors import Unproven
 from tests.support.copies.twin_host import LocalStreams
 
-pytestmark = pytest.mark.skipif(
-    os.geteuid() != 0
-    or not shutil.which("mkfs.btrfs")
-    or not Path("/dev/loop-control").exists()
-    or "btrfs" not in Path("/proc/filesystems").read_text(),
-    reason="needs root, loop devices and btrfs",
-)
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(
+        os.geteuid() != 0
+        or not shutil.which("mkfs.btrfs")
+        or not Path("/dev/loop-control").exists()
+        or "btrfs" not in Path("/proc/filesystems").read_text(),
+        reason="needs root, loop devices and btrfs",
+    ),
+]
 SIZE = 160 << 20
 
 

@@ -24,7 +24,10 @@ from tests.support.hosts.local_runner import LocalRunner
 from tests.support.paths import ROOT
 from tests.unit.copies.twin.guests.definitions import BRIDGE, disk, libvirt_vm, proxmox_vm
 
-pytestmark = pytest.mark.skipif(not shutil.which("qemu-img"), reason="needs qemu-img")
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.skipif(not shutil.which("qemu-img"), reason="needs qemu-img"),
+]
 PROMPT = "web login: "
 
 

@@ -21,6 +21,8 @@ from tests.support.copies.twin_host import LocalStreams, boot_sector, wait_until
 from tests.support.paths import ROOT
 from tests.unit.copies.twin.site import home
 
+pytestmark = pytest.mark.integration
+
 INSIDE = [sys.executable, "-m", "tests.unit.copies.twin.site.inside"]
 
 

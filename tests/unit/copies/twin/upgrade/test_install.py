@@ -9,6 +9,8 @@ from blackstart.copies.twin.upgrade.install import install, plan
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable
 
+pytestmark = pytest.mark.integration
+
 
 def upgrade(system):
     return install(system.session(), plan(system.session()), 600)

@@ -12,6 +12,8 @@ from blackstart.predict.upgrades.collect_guest import AptSources
 from tests.support.servers.repositories import web
 from tests.support.servers.tls_server import Reply
 
+pytestmark = pytest.mark.integration
+
 LIST = """\
 deb [signed-by=/keys/old.gpg] http://example.org/old {0} main
 deb-src http://example.org/ {0}-security main

@@ -11,6 +11,8 @@ from blackstart.observe.hoststate.read import HostStateReader
 from tests.support.common.privileges import need_namespaces
 from tests.unit.observe.hoststate.clients.lab import PARTS, agent_with_engine, start_lab
 
+pytestmark = pytest.mark.integration
+
 OUTAGES = {
     "no name server": (": >/etc/resolv.conf", "has no name server; it had 192.0.2.1"),
     "dead fallback": ("echo silent >/etc/zone-192.0.2.2", "resolver 192.0.2.2 no longer answers"),

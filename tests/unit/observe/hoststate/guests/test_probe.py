@@ -141,6 +141,7 @@ def test_proxmox_container_state_is_read_from_the_process_table(pve):
     assert (guest.activity.ports, guest.activity.addresses) == ((80,), ("192.0.2.23",))
 
 
+@pytest.mark.integration
 @pytest.mark.skipif(not shutil.which("qemu-system-x86_64"), reason="needs QEMU")
 def test_screen_of_a_proxmox_vm_with_an_empty_disk_reads_no_bootable_device(pve):
     pve.write("disk", "\0" * 2**20)
