@@ -30,7 +30,7 @@ _MARK = "@@report "
 _UNSUPPORTED = "no python"
 _BYTECODE = "@@bytecode "
 _OTHER_PYTHON = "another python"
-SLOW_COMPILE_S = 0.5
+SLOW_COMPILE_S = 0.1
 """The CPU time from which compiling costs more than transferring the larger bytecode."""
 _BOOTSTRAP = f"""\
 import gc; gc.disable()  # the program is short-lived, and a collection makes a fork copy its pages
