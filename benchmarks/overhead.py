@@ -9,7 +9,6 @@ everything must then hold is the site's own and does not count.
 
 The alternative restarts the same service, in turns with our drill: a test written by hand with
 fabric and tenacity, which has no guard, no undo and no evidence. Both are timed as whole commands.
-The results are written as JSON and as the page ``docs/reference/speed.md``.
 """
 
 from __future__ import annotations

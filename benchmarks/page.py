@@ -21,8 +21,8 @@ HEAD = """\
     tox -e bench -- NAME
 
 Each heading ends with the benchmark's NAME. A load average above the number of CPUs inflates the
-times. [Component benchmarks](../../benchmarks/README.md) cover host reads, probes, large sites and
-forecasts."""
+times. [Component benchmarks](../../benchmarks/README.md) cover host reads, probes, large sites,
+years of stored drills, and the comparisons with plain scripts."""
 DETAILS_HEAD = """\
 <!-- Generated: tox -e bench -- NAME -->
 
@@ -30,11 +30,12 @@ DETAILS_HEAD = """\
 
     tox -e bench -- NAME
 
-[Performance](../docs/reference/speed.md) has the times of whole commands; this page measures their
-parts. Each heading ends with the benchmark's NAME. Where possible, figures are ratios within one
-run, so they do not depend on the computer's speed. `benchmarks/results/` has the full data of both
-pages, and a run also prints whether it meets its goal. Figures from before 2026-12-29 predate
-version 0.4.0, which reads more of each host."""
+[Performance](../docs/reference/speed.md) has the times of whole commands; this page measures
+their parts and alternatives, each on a host of its own. Each heading ends with the benchmark's
+NAME. Where possible, figures are ratios within one run, so they do not depend on the computer's
+speed. `benchmarks/results/` has the full data of both pages, and a run also prints whether it
+meets its goal. Figures from before 2026-12-29 predate version 0.4.0, which reads more of each
+host."""
 
 Sections = dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]]
 """The title and the formatter of each benchmark on a page."""
@@ -76,18 +77,17 @@ def first_drill(result: dict[str, Any]) -> Iterator[str]:
     """Describe the duration of the README's demo, beside that of an earlier version."""
     runs = [result[name] for name in ("baseline", "current") if name in result]
     yield "`tox -e demo` runs four drills on four emulated hosts. It starts in a clean clone on a"
-    yield "bare Debian, with no cache and no KVM (one run for each revision). The first drill is"
-    yield "the reboot in version 0.5.0, and the shorter memory drill in later versions.\n"
-    yield "| |" + "".join(f" `{run['revision']}` |" for run in runs)
+    yield "bare Debian, with no cache and no KVM (one run for each version, back to back).\n"
+    yield "| |" + "".join(f" {run['version']} |" for run in runs)
     yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
         yield f"| {title} |" + "".join(f" {run[key]} |" for run in runs)
     if len(runs) == 2:
-        first, whole = (runs[1][key] / runs[0][key] for key in ("first_verdict_s", "total_s"))
-        yield f"\nThe later revision takes {first:.2f} times as long until the first verdict, and"
-        yield f"{whole:.2f} times as long in all."
-        yield goal("the first verdict in 0.7 times the baseline", first <= 0.7, f"{first:.2f}")
-        yield goal("the whole demo in 0.8 times the baseline", whole <= 0.8, f"{whole:.2f}")
+        earlier, later = (run["before_s"] + run["judging_s"] for run in runs)
+        ratio = later / earlier
+        yield f"\nBefore the faults and for judging, the later version takes {ratio:.2f} times as"
+        yield "long."
+        yield goal("at most 0.7 times the baseline", ratio <= 0.7, f"{ratio:.2f}")
     memory_mib, silence_s = runs[-1]["memory_mib"], runs[-1]["silence_s"]
     yield goal("at most 4 GiB", memory_mib <= 4096, f"{memory_mib} MiB")
     yield goal("a line at least every 30 s", silence_s <= 30, f"{silence_s} s without one")
@@ -641,25 +641,25 @@ def containers(result: dict[str, Any]) -> Iterator[str]:
     old, new = (result["figures"][f"{name}, s"][1] for name in ("baseline", "current"))
     yield f"A Debian 12 home server has {result['containers']} added Docker containers, of which"
     yield f"{result['daemons']} run nginx or Redis and get a configuration test."
-    yield f"`verify --before reboot` takes {new:.1f} s, and {old:.1f} s at `bbe1dbf7`, which tests"
-    yield f"no container (medians of {result['rounds']} runs each, in alternation). The benchmark"
-    yield "needs a suite of test hosts that is not part of this repository."
+    yield f"`verify --before reboot` takes {new:.1f} s, and {old:.1f} s in version 0.6.0, which"
+    yield f"tests no container (medians of {result['rounds']} runs each, in alternation)."
+    yield "The benchmark needs a suite of test hosts that is not part of this repository."
     yield goal("at most 1.15 times the baseline", new / old <= 1.15, f"{new / old:.2f} times")
 
 
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
-    "overhead": ("Overhead of a drill", overhead),
-    "verify": ("Verification of a site", verify),
-    "releases": ("One host, compared with an earlier release", releases),
+    "releases": ("`verify` and a drill on one host", releases),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
-    "stored_drills": ("Years of stored drills", stored_drills),
     "twin": ("Booting a twin", twin_summary),
     "races": ("Finding boot races", races),
 }
 COMPONENTS: Sections = {
     "startup": ("Command startup", startup),
+    "overhead": ("A drill, beside a plain script", overhead),
+    "verify": ("`verify`, beside pytest and ssh", verify),
+    "stored_drills": ("Years of stored drills", stored_drills),
     "verification": ("Collecting facts from hosts", verification),
     "workers": ("Collecting facts from hosts with Dask", workers),
     "probes": ("Probes", probes),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 import subprocess
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -24,6 +25,8 @@ def main(
         parser.error("COMMAND is missing")
     git = ["git", "rev-parse", "--short=8", "HEAD"]
     revision = subprocess.check_output(git, cwd=options.directory, text=True, timeout=60).strip()
-    run = {"revision": revision, **measure(options.command, options.directory)}
+    source = (options.directory / "blackstart/__init__.py").read_text()
+    (version,) = re.findall(r'__version__ = "(.+)"', source)
+    run = {"revision": revision, "version": version, **measure(options.command, options.directory)}
     part, other = ("baseline", "current") if options.baseline else ("current", "baseline")
     results.keep(name, results.earlier(name, other) | {part: run}, {})
