@@ -73,8 +73,9 @@ def test_restart_takes_at_most_four_state_reads_and_37_commands(host, tmp_path):
     run_drill(host, tmp_path, "-k", "test_unit_restart[box-website]")
 
     commands = (data / "commands").read_text().split("\0")[:-1]
-    # The lease is renewed by the clock, so the number of its commands depends on the host's speed.
-    lease_commands = [command for command in commands if "/run/blackstart-lease" in command]
-    print(f"{len(commands)} commands, of which {len(lease_commands)} for the lease")
+    # The lease and the probes are sent at intervals, so their number depends on the host's speed.
+    leases = sum("/run/blackstart-lease" in command for command in commands)
+    probes = sum(" sh -c true;" in command for command in commands) - 1  # the first tests the login
+    print(f"{len(commands)} commands, of which {leases} for the lease and {probes} probes")
     assert 3 <= sum("@@report" in command for command in commands) <= 4  # runs of the agent
-    assert len(commands) - len(lease_commands) <= 37
+    assert len(commands) - leases - probes <= 37

@@ -204,7 +204,7 @@ drifts:
       says: the firewall rules in /etc/nftables.conf would block
       undo: sed -i 's/policy drop/policy accept/' /etc/nftables.conf
   firewall_loads_and_admits_ssh:
-    - step: 3
+    - step: 2
       do: |
         write /etc/vpn.nft 'add rule inet filter input iif vpn0 accept' ''
         write /etc/systemd/system/vpn-rules.service '[Unit]' DefaultDependencies=no \
@@ -213,6 +213,7 @@ drifts:
         write /etc/systemd/system/network-pre.target '[Unit]' Description=network-pre
         systemctl -q enable vpn-rules
       says: vpn-rules.service cannot load /etc/vpn.nft:1 at boot
+      undo: systemctl -q disable vpn-rules; rm /etc/systemd/system/vpn-rules.service
   blocked_ports_stay_blocked:
     - step: 3
       do: |

@@ -53,7 +53,7 @@ def test_drill_reverts_its_fault_while_terminal_output_is_paused_with_ctrl_s(
         journal: list[Path] = []
         while time.monotonic() < deadline and drill.poll() is None:
             journal = list(tmp_path.glob("reports/drills/*/journal.jsonl"))
-            if journal and "drill.end" in journal[0].read_text():
+            if journal and "drill.judged" in journal[0].read_text():
                 break
             time.sleep(0.1)
         assert drill.poll() is None, b"".join(printed).decode()
