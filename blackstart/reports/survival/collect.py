@@ -116,7 +116,7 @@ def _build(
                 host=service.host,
                 service=service.name,
                 results=results.get(service, {}),
-                provider=find_provider(service.name, current.get(service.host), inventory),
+                provider=find_provider(service, current, inventory),
             )
             for service in sorted(services)
         ),

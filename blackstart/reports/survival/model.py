@@ -83,7 +83,7 @@ class ServiceSurvivalRow(Record):
     host: str
     service: str
     results: dict[str, tuple[ServiceDrillResult, ...]]
-    provider: str = ""
+    provider: ServiceId | None = None
     subjects: tuple[str, ...] = ()
 
     @property
@@ -110,7 +110,8 @@ class ServiceSurvivalTable(Record):
             {
                 "host": row.host,
                 "service": row.service,
-                "provider": row.provider or None,
+                "provider": row.provider
+                and {"host": row.provider.host, "service": row.provider.name},
                 "results": {
                     fault: [result.as_json() for result in row.results.get(fault, ())]
                     for fault in self.faults

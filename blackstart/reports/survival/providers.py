@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from urllib.parse import urlsplit
+from collections.abc import Iterable, Mapping, Sequence
+from urllib.parse import SplitResult, urlsplit
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.survival.machines import ObservedMachine
@@ -21,31 +21,40 @@ _STANDARD_PORTS = {"dns": "53/udp", "dhcp": "67/udp"}
 
 
 def find_provider(
-    subject: str, machine: ObservedMachine | None, inventory: Inventory | None
-) -> str:
+    subject: ServiceId, machines: Mapping[str, ObservedMachine], inventory: Inventory | None
+) -> ServiceId | None:
     """Return the unit or container that listens on a declared subject's port, if that is known."""
-    port = _port_of(subject, inventory)
-    if machine is None or port is None:
-        return ""
-    return owner_of_path(machine, f"ports/{port}") or ""
+    host = subject.host
+    port = _STANDARD_PORTS.get(subject.name.partition("/")[0])
+    if inventory and (url := _url_of(subject.name, inventory)):
+        host = host or _host_with_address(url.hostname, inventory)
+        port = f"{url.port or (443 if url.scheme == 'https' else 80)}/tcp"
+    if host not in machines or port is None:
+        return None
+    owner = owner_of_path(machines[host], f"ports/{port}")
+    return ServiceId(host, owner) if owner else None
 
 
-def _port_of(subject: str, inventory: Inventory | None) -> str | None:
+def _url_of(subject: str, inventory: Inventory) -> SplitResult | None:
     kind, _, name = subject.partition("/")
-    if inventory and kind == "maas" and inventory.maas:
-        url = urlsplit(inventory.maas.url)
-    elif inventory and kind == "service" and (service := inventory.services.get(name)):
-        url = urlsplit(service.http or f"//{service.tcp}")
-    else:
-        return _STANDARD_PORTS.get(kind)
-    return f"{url.port or (443 if url.scheme == 'https' else 80)}/tcp"
+    if kind == "maas" and inventory.maas:
+        return urlsplit(inventory.maas.url)
+    if kind == "service" and (service := inventory.services.get(name)):
+        return urlsplit(service.http or f"//{service.tcp}")
+    return None
+
+
+def _host_with_address(address: str | None, inventory: Inventory) -> str:
+    hosts = (*inventory.nodes.items(), *inventory.guests.items())
+    return next((name for name, host in hosts if str(host.address) == address), "")
 
 
 def combine_rows(rows: Sequence[ServiceSurvivalRow]) -> list[ServiceSurvivalRow]:
     """Return the rows with each declared subject merged into the row of its provider."""
     subjects: dict[ServiceId, list[ServiceSurvivalRow]] = defaultdict(list)
     for row in rows:
-        subjects[ServiceId(row.host, row.provider)].append(row)
+        if row.provider:
+            subjects[row.provider].append(row)
     combined = {ServiceId(row.host, row.service): row for row in rows}
     for provider in combined.keys() & subjects.keys():
         if _is_one_service(combined[provider], subjects[provider]):

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.loader.inventory import parse
 from blackstart.reports.survival.machines import ObservedMachine
-from blackstart.reports.survival.model import ServiceDrillResult, ServiceSurvivalRow
+from blackstart.reports.survival.model import ServiceDrillResult, ServiceId, ServiceSurvivalRow
 from blackstart.reports.survival.providers import combine_rows, find_provider
 from tests.support.states.host_states import state
 
@@ -17,26 +17,28 @@ nodes: {app: {address: 192.0.2.10}}
 services:
   wiki: {http: "https://192.0.2.10/", host: app}
   shop: {http: "http://192.0.2.10:8080/", host: app}
-  db: {tcp: "192.0.2.10:5432", host: app}
+  db: {tcp: "192.0.2.10:5432"}
+  cloud: {http: "https://198.51.100.1/"}
 """
 LISTENERS = {"53/udp": "unbound.service", "443/tcp": "nginx.service", "5432/tcp": "pg.service"}
 
 
 @pytest.mark.parametrize(
-    ("subject", "provider"),
+    ("host", "subject", "provider"),
     [
-        ("dns/ns1", "unbound.service"),
-        ("service/wiki", "nginx.service"),
-        ("service/db", "pg.service"),
-        ("service/shop", ""),
-        ("dhcp/lan", ""),
-        ("nginx.service", ""),
+        ("app", "dns/ns1", ("app", "unbound.service")),
+        ("app", "service/wiki", ("app", "nginx.service")),
+        ("", "service/db", ("app", "pg.service")),
+        ("", "service/cloud", None),
+        ("app", "service/shop", None),
+        ("app", "dhcp/lan", None),
+        ("app", "nginx.service", None),
     ],
 )
-def test_provider_is_the_owner_of_the_subjects_port(subject, provider):
+def test_provider_is_the_owner_of_the_subjects_port(host, subject, provider):
     listeners = {port: {"unit": unit} for port, unit in LISTENERS.items()}
-    machine = ObservedMachine("app", state(ports={"listeners": listeners}))
-    assert find_provider(subject, machine, parse(SITE, "site.yaml")) == provider
+    machines = {"app": ObservedMachine("app", state(ports={"listeners": listeners}))}
+    assert find_provider(ServiceId(host, subject), machines, parse(SITE, "site.yaml")) == provider
 
 
 def row(service, outcome="recovered", recovery_s=None, provider="", fault="reboot"):
@@ -45,7 +47,10 @@ def row(service, outcome="recovered", recovery_s=None, provider="", fault="reboo
         outcome=outcome, drill=fault, scenario=fault, started=started, recovery_s=recovery_s
     )
     return ServiceSurvivalRow(
-        host="app", service=service, results={fault: (result,)}, provider=provider
+        host="app",
+        service=service,
+        results={fault: (result,)},
+        provider=ServiceId("app", provider) if provider else None,
     )
 
 
