@@ -45,8 +45,8 @@ def _url_of(subject: str, inventory: Inventory) -> SplitResult | None:
 
 
 def _host_with_address(address: str | None, inventory: Inventory) -> str:
-    hosts = (*inventory.nodes.items(), *inventory.guests.items())
-    return next((name for name, host in hosts if str(host.address) == address), "")
+    hosts = inventory.guests | inventory.nodes
+    return next((name for name, host in hosts.items() if str(host.address) == address), "")
 
 
 def combine_rows(rows: Sequence[ServiceSurvivalRow]) -> list[ServiceSurvivalRow]:
