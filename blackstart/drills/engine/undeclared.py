@@ -97,7 +97,7 @@ def with_undeclared_containers(
     """Return the facts with the containers outside ``compose:`` that each host's state lists."""
     listings = {}
     for host, state in states.items():
-        if state is None or not state.containers.value:
+        if state is None or state.containers.value is None:
             continue
         declared = {
             (container.service, container.image)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import runpy
 import subprocess
 from datetime import UTC, datetime
@@ -160,10 +161,14 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
 @pytest.fixture(params=RELEASED_TESTS)
 def version(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """A released version; its checks, scenarios and inventories are in an empty folder."""
-    asked = ["git", "-C", str(ROOT), "archive", request.param, "checks", "scenarios", "inventory"]
-    done = subprocess.run(asked, capture_output=True, timeout=60, check=False)
-    if done.returncode != 0:
+    # CI runs this as root in another user's clone, which git would refuse to read.
+    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), "archive", request.param]
+    command += ["checks", "scenarios", "inventory"]
+    environment = {**os.environ, "LC_ALL": "C"}
+    done = subprocess.run(command, env=environment, capture_output=True, timeout=60, check=False)
+    if re.search(rb"not a (valid object name|tree object|git repository)", done.stderr, re.I):
         pytest.skip(f"{request.param} is not in this clone's history")
+    assert done.returncode == 0, done.stderr
     subprocess.run(["tar", "-x", "-C", tmp_path], input=done.stdout, timeout=60, check=True)
     return request.param
 

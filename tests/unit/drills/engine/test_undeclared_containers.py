@@ -29,3 +29,10 @@ def test_only_running_services_outside_declared_projects_are_listed(host, key, f
 
     listings = {name: listing.value for name, listing in facts.undeclared_containers.items()}
     assert listings == {host: (container.name,) if is_listed else ()}
+
+
+def test_host_that_has_lost_its_last_container_keeps_its_entry():
+    evidence = good()
+    states = {"box": state(containers={})}
+    facts = with_undeclared_containers(evidence.inventory, evidence.after, states)
+    assert facts.undeclared_containers["box"].value == ()
