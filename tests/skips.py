@@ -43,7 +43,8 @@ class Skips:
             return
         reason = report.longrepr[2].removeprefix("Skipped: ")
         need = classify(reason)
-        if need and self.allowed != "none" and (self.allowed != "history" or need == HISTORY):
+        permitted = {"none": (), "history": (HISTORY,)}.get(self.allowed, EXPECTED)
+        if need in permitted:
             self.expected[need] += 1
         else:
             self.others.setdefault(reason, []).append(report.nodeid)

@@ -125,7 +125,7 @@ class _BaselineComparer:
         self.baseline = baseline.model_copy(update=update)
 
     def _boot_ended_at(self, after: HostState) -> float:
-        """Return the time on the host's clock from which a stop is no longer part of the boot."""
+        """Return the end of the boot by the host's clock; a later stop may be deliberate."""
         observer = self.observer
         if self.baseline.snapshot.boot_id == observer.boot.id:
             return self.baseline.snapshot.state.taken_at
@@ -436,7 +436,7 @@ def _names_in_checks(
 
 
 def _is_usable_baseline(state: HostState, latest: HostStateSnapshot | None) -> bool:
-    """Return false during a boot or shutdown, or for a state with more gaps than a recent one."""
+    """Return false during a boot or shutdown, or if a recently readable topic is unreadable."""
     units = state.units.value
     if units and (units.state == "stopping" or (units.booting and units.age_s < LONGEST_BOOT_S)):
         return False

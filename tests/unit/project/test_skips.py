@@ -1,11 +1,12 @@
 """``--allow-skips`` turns an unexpected skip into a failed run."""
 
 import subprocess
+from types import SimpleNamespace
 
 import pytest
 
 from tests import preloaded, programs
-from tests.skips import classify
+from tests.skips import Skips, classify
 from tests.suites import ROOT
 from tests.support.vendors import maas_recorded, pve_responses, pve_schema
 
@@ -55,3 +56,16 @@ def test_missing_vendor_recordings_are_expected(reason):
 def test_missing_program_that_tox_fetches_is_unexpected(program, monkeypatch):
     monkeypatch.setenv("PATH", "")
     assert classify(programs.without(program)) is None
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_allowed"),
+    [("5f579ac is not in this clone's history", True), ("needs root", False)],
+)
+def test_history_mode_allows_only_a_missing_history(reason, is_allowed):
+    skips = Skips("history")
+    longrepr = ("test_a.py", 1, f"Skipped: {reason}")
+    skips.pytest_runtest_logreport(SimpleNamespace(skipped=True, nodeid="a", longrepr=longrepr))
+    session = SimpleNamespace(exitstatus=pytest.ExitCode.OK)
+    skips.pytest_sessionfinish(session)
+    assert (session.exitstatus == pytest.ExitCode.OK) is is_allowed
