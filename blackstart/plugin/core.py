@@ -60,7 +60,7 @@ from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import ExitCodePlugin
-from blackstart.plugin.pytest_private import require_supported_pytest
+from blackstart.plugin.pytest_private import require_supported_pytest, set_missing_option_defaults
 from blackstart.plugin.reruns import NoRerunPlugin
 from blackstart.plugin.results import RESULTS, ScenarioRecordPlugin
 from blackstart.plugin.scenarios import (
@@ -331,6 +331,7 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register blackstart's markers and the plugin objects that this run needs."""
+    set_missing_option_defaults(config)
     config.addinivalue_line(
         "markers",
         "drill(fault, budget, duration): injects a fault; budget is the time allowed for "

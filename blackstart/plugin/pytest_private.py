@@ -58,6 +58,16 @@ def matches_keywords(expression: str, keywords: Set[str]) -> bool:
         return True
 
 
+def set_missing_option_defaults(config: pytest.Config) -> None:
+    """Set the defaults of options that were added after the command line was parsed.
+
+    pytest 9 does this itself; pytest 8 does so only for an option with an explicit ``default``.
+    """
+    if pytest.version_tuple < (9,):
+        for name, default in vars(config._parser.parse_known_args([])).items():
+            vars(config.option).setdefault(name, default)
+
+
 def require_supported_pytest(session: pytest.Session) -> None:
     """Raise ``pytest.UsageError`` unless the lookup correctly describes a known fixture."""
     definitions = fixture_definitions(session, "drill")
