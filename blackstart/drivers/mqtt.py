@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
-from typing import Any
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlsplit
 
 from blackstart.drivers.timeouts import gather
-from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.pace import paced
+from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
+from blackstart.pace import paced, timeout_factor
 from blackstart.runtime.redaction import without_secrets
+
+if TYPE_CHECKING:
+    from paho.mqtt.client import Client
+    from paho.mqtt.reasoncodes import ReasonCode
 
 TIMEOUT_S = paced(20.0)
 """The timeout for connecting and publishing all messages."""
@@ -23,7 +28,7 @@ def publish(url: str, messages: Mapping[str, Any]) -> None:
     ``url`` is ``mqtt://USER:PASSWORD@HOST``, or ``mqtts://`` for TLS with a verified certificate.
     Raises ``DriverError``, or ``ModuleNotFoundError`` if paho-mqtt is not installed.
     """
-    import paho.mqtt.publish  # noqa: F401, PLC0415 - fail early if it is missing
+    import paho.mqtt.client  # noqa: F401, PLC0415 - fail early if it is missing
 
     answer = gather(
         {url: lambda: _connect_and_publish(url, messages)}, workers=1, timeout_s=TIMEOUT_S
@@ -33,32 +38,57 @@ def publish(url: str, messages: Mapping[str, Any]) -> None:
 
 
 def _connect_and_publish(url: str, messages: Mapping[str, Any]) -> None:
-    from paho.mqtt import MQTTException  # noqa: PLC0415
-    from paho.mqtt.publish import multiple  # noqa: PLC0415
+    """Publish over one connection, and close it at the timeout.
 
+    paho's ``publish.multiple`` reconnects forever. In a watch, it could retain an old state over
+    a newer one long after the caller gave up.
+    """
+    from paho.mqtt.client import Client  # noqa: PLC0415
+    from paho.mqtt.enums import CallbackAPIVersion  # noqa: PLC0415
+
+    deadline = time.monotonic() + TIMEOUT_S * timeout_factor()
     try:
         broker = urlsplit(url)
         port = broker.port or PORTS[broker.scheme]
         host = broker.hostname or ""
     except (ValueError, KeyError) as error:
         raise Rejected("invalid MQTT broker URL; write mqtt://HOST or mqtts://HOST") from error
-    user = {"username": unquote(broker.username or ""), "password": unquote(broker.password or "")}
-    # paho's type hints require a CA file, but without one it uses the system's CAs.
-    access: Mapping[str, Any] = {
-        "auth": user if user["username"] else None,
-        "tls": {} if broker.scheme == "mqtts" else None,
-    }
+    client = Client(CallbackAPIVersion.VERSION2)
     try:
-        multiple(
-            [
-                {"topic": topic, "payload": json.dumps(text), "qos": 1, "retain": True}
-                for topic, text in without_secrets(messages).items()
-            ],
-            hostname=host,
-            port=port,
-            **access,
-        )
-    except MQTTException as error:
-        raise Rejected(f"the MQTT broker refused the connection or a message: {error}") from error
+        if broker.username:
+            client.username_pw_set(unquote(broker.username), unquote(broker.password or ""))
+        if broker.scheme == "mqtts":
+            client.tls_set()
+        _connect(client, host, port, deadline)
+        _publish_retained(client, without_secrets(messages), deadline)
     except (OSError, ValueError) as error:
         raise Unreachable(f"the MQTT broker does not respond: {error}") from error
+    finally:
+        client.disconnect()
+
+
+def _connect(client: Client, host: str, port: int, deadline: float) -> None:
+    replies: list[ReasonCode] = []
+    client.on_connect = lambda _client, _data, _flags, reason, _properties: replies.append(reason)
+    client.connect(host, port)
+    _loop_until(client, lambda: bool(replies), deadline)
+    if replies[0].is_failure:
+        raise Rejected(f"the MQTT broker refused the connection: {replies[0]}")
+
+
+def _publish_retained(client: Client, messages: Mapping[str, Any], deadline: float) -> None:
+    acknowledged: set[int] = set()
+    client.on_publish = lambda _client, _data, mid, _reason, _properties: acknowledged.add(mid)
+    for topic, payload in messages.items():
+        client.publish(topic, json.dumps(payload), qos=1, retain=True)
+    _loop_until(client, lambda: len(acknowledged) == len(messages), deadline)
+
+
+def _loop_until(client: Client, is_done: Callable[[], bool], deadline: float) -> None:
+    """Process network traffic until ``is_done()``; raise at the deadline or a lost connection."""
+    while not is_done():
+        failed = client.loop(max(deadline - time.monotonic(), 0))
+        if time.monotonic() >= deadline:
+            raise TimedOut("the MQTT broker did not reply in time")
+        if failed and not is_done():
+            raise Unreachable("the MQTT broker does not respond: the connection was lost")

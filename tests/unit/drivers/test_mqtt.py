@@ -14,8 +14,8 @@ from uuid import uuid4
 import pytest
 
 from blackstart.drivers import mqtt
-from blackstart.drivers.timeouts import gather
-from blackstart.errors import DriverError, Rejected, Unreachable
+from blackstart.drivers.timeouts import gather, in_background
+from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.summary import write_summary
@@ -25,6 +25,8 @@ from tests.support.reports.drill_directory import Story, make
 
 pytestmark = pytest.mark.integration
 
+CONNACK_ACCEPTED = b"\x20\x02\x00\x00"
+CONNACK_NOT_AUTHORIZED = b"\x20\x02\x00\x05"
 ENTITIES = 6
 KEPT_S = 60.0
 """paho waits for ever for a message that the broker does not have."""
@@ -137,7 +139,35 @@ def test_what_is_no_broker_is_told(url: str) -> None:
         mqtt.publish(url, {"a": {}})
 
 
-def test_a_broker_that_says_nothing_has_a_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_connection_is_closed_after_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A client that kept waiting could later retain its old state over a newer one."""
     monkeypatch.setattr(mqtt, "TIMEOUT_S", 0.3)
-    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(DriverError):
-        mqtt.publish(f"mqtt://127.0.0.1:{silent.getsockname()[1]}", {"a": {}})
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        with pytest.raises(TimedOut):
+            mqtt.publish(f"mqtt://127.0.0.1:{silent.getsockname()[1]}", {"old/state": {}})
+        connection, _ = silent.accept()
+    connection.settimeout(30)  # less than paho's keepalive, which would also close it
+    with connection, connection.makefile("rb") as stream:
+        assert b"old/state" not in stream.read()
+
+
+@pytest.mark.parametrize(
+    ("reply", "error", "message"),
+    [
+        pytest.param(CONNACK_NOT_AUTHORIZED, Rejected, "Not authorized", id="login-refused"),
+        pytest.param(b"", Unreachable, "connection was lost", id="closed-before-login"),
+        pytest.param(CONNACK_ACCEPTED, Unreachable, "connection was lost", id="closed-after-login"),
+    ],
+)
+def test_closed_connection_is_reported_and_not_retried(
+    reply: bytes, error: type[DriverError], message: str
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        url = f"mqtt://127.0.0.1:{server.getsockname()[1]}"
+        published = in_background(lambda: mqtt.publish(url, {"a": {}}))
+        connection, _ = server.accept()
+        with connection:
+            connection.recv(1024)
+            connection.sendall(reply)
+        with pytest.raises(error, match=message):
+            published.result()
