@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from dataclasses import replace
 
 import pytest
@@ -11,6 +10,7 @@ from blackstart.checking.unsaved import save_firewall_rules_fixes
 from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from blackstart.observe.collect.host.firewall import FIREWALL, read_firewalls
+from tests.programs import without
 from tests.support.checks.host_boots import answers, ask, saying
 from tests.support.common.privileges import need_namespaces
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -52,8 +52,8 @@ class InNamespace(LocalRunner):
 
 def run_script(tmp_path, live, saved):
     need_namespaces("net", "mount")
-    if shutil.which("nft", path="/usr/sbin:/usr/bin") is None:
-        pytest.skip("needs nft: apt install nftables")
+    if reason := without("nft"):
+        pytest.skip(reason)
     (tmp_path / "live.nft").write_text(live)
     (tmp_path / "saved.nft").write_text(saved)
     start = f"ExecStart={{ argv[]=/usr/sbin/nft -f {tmp_path}/saved.nft ; }}"
