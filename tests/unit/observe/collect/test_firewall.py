@@ -10,7 +10,7 @@ from blackstart.checking.unsaved import save_firewall_rules_fixes
 from blackstart.drivers.sections import ScriptSectionOutput, run
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from blackstart.observe.collect.host.firewall import FIREWALL, read_firewalls
-from tests.programs import without
+from tests.programs import needs
 from tests.support.checks.host_boots import answers, ask, saying
 from tests.support.common.privileges import need_namespaces
 from tests.support.hosts.local_runner import LocalRunner, tool
@@ -52,8 +52,6 @@ class InNamespace(LocalRunner):
 
 def run_script(tmp_path, live, saved):
     need_namespaces("net", "mount")
-    if reason := without("nft"):
-        pytest.skip(reason)
     (tmp_path / "live.nft").write_text(live)
     (tmp_path / "saved.nft").write_text(saved)
     start = f"ExecStart={{ argv[]=/usr/sbin/nft -f {tmp_path}/saved.nft ; }}"
@@ -106,6 +104,7 @@ SET = "set trusted { type ipv4_addr; flags interval; elements = { %s } }"
         (table(OPEN), table(OPEN, chain("forward")), ("forwarding from guests to lan",)),
     ],
 )
+@needs("nft")
 def test_nftables(tmp_path, live, saved, blocked):
     (found,) = read_firewalls(run_script(tmp_path, live, saved))
     assert (found.blocked, found.unchecked) == (blocked, "")
@@ -126,6 +125,7 @@ NAT = "chain out { type nat hook postrouting priority 100; %s }"
         (table(OPEN, NAT % "oif lan masquerade;"), table(OPEN, NAT % ""), "settings_are_written"),
     ],
 )
+@needs("nft")
 def test_advice_names_the_file_for_unsaved_nftables_rules(tmp_path, live, saved, check):
     facts = saying("firewall", *run_script(tmp_path, live, saved))
     assert ask(check, facts).verdict == "fail"
@@ -144,12 +144,14 @@ def test_advice_names_the_file_for_unsaved_nftables_rules(tmp_path, live, saved,
         table(OPEN) + table(BLOCK, name="firewalld"),
     ],
 )
+@needs("nft")
 def test_edited_file_bans_and_managed_tables_are_not_unsaved_rules(tmp_path, live):
     lines = run_script(tmp_path, live, table(OPEN))
     assert saying("firewall", *lines).unsaved_firewall_rules.value == ()
     assert "remark" not in "".join(lines)
 
 
+@needs("nft")
 def test_port_that_a_boot_script_blocks_is_not_reported_as_opening(tmp_path):
     lines = run_script(tmp_path, table(f"tcp dport 22 drop; {BLOCK}; {OPEN}"), table(OPEN))
     output = {
