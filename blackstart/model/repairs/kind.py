@@ -26,12 +26,18 @@ class FixKind:
 
     Attributes:
         source: For ``Proof.VENDOR_SOURCE``, the repository and file that implement the call.
+        assumes: What must be true for the change to be right, as a sentence for the owner.
+        undo: How the owner reverts the change, as a sentence.
+        starts: Whether it makes a service, container, guest or job run, now or at the next boot.
     """
 
     name: str
     proof: Proof
     effect: FixEffect = FixEffect.PERSISTENT
     source: str = ""
+    assumes: str = ""
+    undo: str = ""
+    starts: bool = False
 
     def fix(self, *commands: str, note: str = "", needs_root: bool = True) -> Fix:
         """Return a fix of this kind. Each command runs only if the previous one has succeeded."""
