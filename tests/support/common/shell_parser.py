@@ -240,6 +240,8 @@ def _unwrapped(command: Command) -> Iterator[Command]:
         elif words[0] == "unshare" and words[1] == "--mount" and "private" in words:
             yield from _sealed(words[words.index("private") + 1 :])
             return
+        elif words[:3] == ["unshare", "--net", "$private"]:
+            del words[2]
         elif words[:2] == ["unshare", "--net"] and words[2:4] == ["sh", "-c"]:
             yield from (Command(("offline", *it.words), it.written) for it in commands(words[4]))
             return

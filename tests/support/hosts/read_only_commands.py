@@ -168,6 +168,9 @@ OFFLINE: dict[str, str] = {
     "ipset": rf"\$@|{ALLOWED['ipset']}",
     **dict.fromkeys(("iptables", "ip6tables"), r"\$@"),
     **dict.fromkeys(("iptables-restore", "ip6tables-restore"), r"-n \S+|\$@"),
+    # With a mount namespace, to hide the resolvers. test_firewall_boot.py shows that none leaks.
+    "mount": r"-n (--rbind \S+ \S+|-t tmpfs -o mode=755 scratch /tmp)",
+    "umount": r"-n -l /tmp",
 }
 
 
@@ -180,6 +183,7 @@ def objections(text: str) -> list[str]:
         for command in found
         for file in command.written
         if file not in ("/dev/null", "&2")
+        and (command.words[0], file) != ("offline", "/tmp/nsswitch.conf")
     ]
     if any(command.program in WAKES_A_DAEMON for command in found) and not _asks_first(found):
         said.append("does not ask `systemctl is-active` first, and stop where it is not")

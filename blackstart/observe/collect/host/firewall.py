@@ -74,6 +74,7 @@ _SHARED = (("ip", "filter"), ("ip6", "filter"))
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
 _SH = ShellScriptFile(__file__)
 _LIST = ShellScriptFile(live_firewall.__file__)("firewall")
+_HIDE_RESOLVERS = _SH("hide_resolvers")
 _OF_HOST = (
     *("connection", "address", "uplink", "forwarding", "listen"),
     *("current", "booted", "loads", "ufw", "unprivileged", "planned", "replay"),
@@ -292,11 +293,11 @@ FIREWALL = HostFactTopic(
             20,
             _SH(
                 "firewall",
-                LOAD=shlex.quote(_SH("load") + _SH("list_nft")),
-                BOOT=shlex.quote(_SH("load") + _SH("load_iptables") + _LIST),
+                LOAD=shlex.quote(_HIDE_RESOLVERS + _SH("load") + _SH("list_nft")),
+                BOOT=shlex.quote(_HIDE_RESOLVERS + _SH("load") + _SH("load_iptables") + _LIST),
                 LIST=_LIST,
                 PLAN=firewall_boot.SCRIPTS("plan"),
-                REPLAY=shlex.quote(firewall_boot.SCRIPTS("replay") + _LIST),
+                REPLAY=shlex.quote(_HIDE_RESOLVERS + firewall_boot.SCRIPTS("replay") + _LIST),
             ),
             source="nft list ruleset, iptables -S, and the rule files loaded at boot",
         ),

@@ -1,6 +1,21 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
+#: hide_resolvers
+# Starts each script that loads rules. A boot loads them before any resolver runs, but resolvers'
+# Unix sockets and caches are reachable from an empty network namespace. This leaves only the local
+# sources in nsswitch.conf(5), and covers the socket of nscd, which glibc tries first in any case.
+# `private` is set only if the script has a mount namespace of its own.
+if [ -n "$private" ]; then
+    [ ! -S /var/run/nscd/socket ] || mount -n --rbind /dev/null /var/run/nscd/socket || exit
+    if [ -f /etc/nsswitch.conf ]; then
+        mount -n -t tmpfs -o mode=755 scratch /tmp &&
+            awk '/^[ \t]*hosts[ \t]*:/ { $0 = "hosts: files" (/^[^#]*(myhostname|resolve)/ ? " myhostname" : "") }
+                { print }' /etc/nsswitch.conf >/tmp/nsswitch.conf &&
+            mount -n --rbind /tmp/nsswitch.conf /etc/nsswitch.conf && umount -n -l /tmp || exit
+    fi
+fi
+
 #: load
 # Runs in a temporary, empty network namespace: loads an nftables file. Rules may name interfaces,
 # which then have to exist.
@@ -35,6 +50,11 @@ for line in $(printf '%s\n\n' "$shown" | tr '\n' '\t' | grep -oE '([^	]+	)+'); d
     case $id/$line in nftables/*'nft -f /'*) nft_file=${line#*nft -f }; nft_file=${nft_file%% *} ;; esac
 done
 set +f; unset IFS
+# Some containers may not create a mount namespace, so it is used only if there is a resolver to hide.
+private=''
+if [ -S /var/run/nscd/socket ] || grep -sE '^\s*hosts\s*:' /etc/nsswitch.conf |
+    grep -qvE '^\s*hosts\s*:(\s*(files|dns|myhostname|\[[^]]*\]))*\s*(#|$)'; then private=--mount; fi
+export private
 found=no listed='' file4='' file6=''
 # Starts the output for one file; false without the privileges to read the live rules.
 begin_file() {
@@ -58,7 +78,7 @@ if [ -f "$nft_file" ] && begin_file nft "$nft_file" 'nft +(-[a-z]+ +)*.?(add|ins
     live=$(nft -j list ruleset) && { [ ${#live} -lt 1000000 ] || live="terse $(nft -j -t list ruleset)"; } ||
         live=''
     if [ -z "$live" ]; then echo 'unchecked the live rules cannot be listed'
-    elif saved=$(unshare --net sh -c @LOAD@ sh "$nft_file"); then
+    elif saved=$(unshare --net $private sh -c @LOAD@ sh "$nft_file"); then
         printf 'live %s\nsaved %s\n' "$live" "$saved" | sed -E 's/"comment": "(\\.|[^"\\])*"/"comment": ""/g' -
     elif nft -c -f "$nft_file" 2>/dev/null; then
         echo 'unchecked the file cannot be loaded into an empty network namespace'
@@ -111,14 +131,14 @@ case $plan in *required*|*optional*) found=yes; echo planned ;; *) plan='' ;; es
 case $enabled/$nft_file in *' nftables '*/) ;; *)
     booted=''
     if [ -z "$nft_file$file4$file6" ] ||
-        booted=$(unshare --net sh -c @BOOT@ sh "$nft_file" "$file4" "$file6"); then
+        booted=$(unshare --net $private sh -c @BOOT@ sh "$nft_file" "$file4" "$file6"); then
         printf 'loads %s %s\n' nft "$nft_file" iptables "$file4" ip6tables "$file6"
         printf '%s\n' "$booted" | listing booted
         listed=yes
     fi ;;
 esac
 [ -z "$listed$plan" ] || (@LIST@) | listing current
-[ -z "$plan" ] || printf '%s\n' "$plan" | unshare --net sh -c @REPLAY@ | listing replay
+[ -z "$plan" ] || printf '%s\n' "$plan" | unshare --net $private sh -c @REPLAY@ | listing replay
 case $enabled in *' ufw '*)
     grep -hsoE '^-[AI] [A-Z]\S+' /etc/ufw/*.rules | cut -c 4- | tagged ufw ;;
 esac

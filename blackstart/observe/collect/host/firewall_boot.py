@@ -231,6 +231,8 @@ class FirewallReplay:
                 reason = f"the interface {late[0]} does not exist yet"
             if "Interface does not exist" in error:
                 advice = f"the rule at {place} needs iifname or oifname instead of iif or oif"
+            elif re.search(r"Could not resolve hostname|host/network .* not found", error):
+                advice = f"the rule at {place} needs an address, or a name that is in /etc/hosts"
             elif missing := re.search(r"Set (\S+) doesn't exist", error):
                 reason = f"the IP set {missing[1]} does not exist yet"
                 advice = (

@@ -5,6 +5,10 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import socket
+import socketserver
+import struct
+import threading
 from dataclasses import replace
 
 import pytest
@@ -25,6 +29,7 @@ PLUGINS = "usr/share/netfilter-persistent/plugins.d"
 DROP_ALL = "iptables -A INPUT -j DROP"
 TABLE = "table inet filter {\nchain input { type filter hook input priority 0\n%s\n}\n}\n"
 SET_RULES = "*filter\n-A INPUT -m set --match-set friends src -j ACCEPT\n-A INPUT -j DROP\nCOMMIT\n"
+GETHOSTBYNAME = 4
 CREATE_SET, ADD_CLIENT = "create friends hash:net", "add friends 192.0.2.0/24"
 
 
@@ -42,7 +47,7 @@ class Host(LocalRunner):
         ]
 
     def run(self, host, command, *, timeout_s, stdin=None):
-        listing = "nft -s list ruleset 2>&1; ipset save"
+        listing = "nft -s list ruleset 2>&1; ipset save; cat /proc/self/mounts"
         script = f"""set -e; {SETUP}; {self.live}; export SSH_CONNECTION="{self.connection}"
             ({listing}) >{self.root}/before; ({command}); ({listing}) >{self.root}/after"""
         line = f"PATH=$PATH:/usr/sbin; exec unshare --net --mount sh -c {shlex.quote(script)}"
@@ -80,6 +85,7 @@ class Host(LocalRunner):
         script = section.line
         for directory in ("/etc/", "/usr/share/"):
             script = script.replace(f" {directory}", f" {self.root}{directory}")
+        script = script.replace(f"{self.root}/etc/nsswitch.conf", "/etc/nsswitch.conf")
         output = run(self, "here", [replace(section, line=script)], timeout_s=60)
         assert (self.root / "before").read_text() == (self.root / "after").read_text()
         assert "secret" not in "".join(output["firewall"].output())
@@ -164,6 +170,51 @@ def test_script_is_not_executed_and_makes_a_lockout_uncertain(host, command):
 def test_nftables_file(host, rules, options, expected):
     host.nftables(rules, **options)
     assert host.problems() == expected
+
+
+class NameCache(socketserver.BaseRequestHandler):
+    """Responds to IPv4 lookups as nscd does, with one address for every name."""
+
+    def handle(self):
+        _, kind, _ = struct.unpack_from("iii", self.request.recv(4096))
+        if kind == GETHOSTBYNAME:
+            header = struct.pack("8i", 2, 1, 2, 0, socket.AF_INET, 4, 1, 0)
+            self.request.sendall(header + b"x\0" + socket.inet_aton("192.0.2.7"))
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"), [("cached.test", [("load", "rules.nft:3", True)]), ("listed.test", [])]
+)
+def test_replay_resolves_only_the_names_in_the_hosts_file(host, name, expected):
+    host.nftables(f"ip saddr {name} accept")
+    hosts = host.write("hosts", "192.0.2.8 listed.test\n")
+    cache = host.write("run/nscd/pid").with_name("socket")
+    host.live = f"mount -n --bind {hosts} /etc/hosts; mount -n --bind {host.root}/run /var/run"
+    host.live += f"; nft -f {host.root}/rules.nft"
+    with socketserver.UnixStreamServer(str(cache), NameCache) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            assert host.problems() == expected
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("sources", "visible"),
+    [
+        ("files dns", "files dns"),
+        ("files mdns4_minimal [NOTFOUND=return] dns", "files"),
+        ("sss files # myhostname", "files"),
+        ("mymachines resolve [!UNAVAIL=return] files dns", "files myhostname"),
+    ],
+)
+def test_replay_uses_no_resolver_of_nsswitch(host, sources, visible):
+    switch = host.write("nsswitch.conf", f"passwd: files\nhosts: {sources}\n")
+    host.live = f"mount -n --bind {switch} /etc/nsswitch.conf"
+    tool(host.root, "ip6tables", f"cat /etc/nsswitch.conf >{host.root}/visible")
+    host.unit("local", "ip6tables -A INPUT -j ACCEPT")
+    host.problems()
+    assert (host.root / "visible").read_text() == f"passwd: files\nhosts: {visible}\n"
 
 
 def test_error_in_an_included_file_names_that_file(host):
