@@ -29,9 +29,11 @@ from blackstart.helpers.guests import (
     grant_privileges_command,
     guest_backups,
     guest_config_source,
+    guest_current_config,
     guest_next_start_config,
     is_backup_possibly_running,
     is_backup_unfinished,
+    mount_points_awaiting_backup,
     mount_points_without_backup,
     proxmox_cluster_members,
     proxmox_guest_commands,
@@ -39,6 +41,7 @@ from blackstart.helpers.guests import (
     require_visible_to_token,
     restorable_backups,
     token_privileges,
+    with_pending_note,
 )
 from blackstart.helpers.network import canonical_address
 
@@ -193,7 +196,7 @@ def test_configuration_copy_brings_guests_back(
             there = copy[0].parsed[file]
             new = [
                 key
-                for key, value in sorted(guest_next_start_config(proxmox, row).items())
+                for key, value in sorted(guest_current_config(proxmox, row).items())
                 if _DEVICE.fullmatch(key) and "media=cdrom" not in value and key not in there
             ]
             if new:
@@ -213,8 +216,9 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
 
     Proxmox VE's own list of covered guests also counts disabled jobs (vzdump(1)).
 
-    Notes: Each volume of a container must be included (``backup=``). Not checked: individual disks
-    of a virtual machine, where ``backup=0`` is a deliberate choice.
+    Notes: Each volume of a container must be included (``backup=``); a pending change does not
+    count. Not checked: individual disks of a virtual machine, where ``backup=0`` is a deliberate
+    choice, and the content of existing backups.
     """
     row = find_proxmox_guest(proxmox, inventory, guest)
     covering = [job for job in value_of(proxmox.backup_jobs) if job.covers(row)]
@@ -231,18 +235,27 @@ def test_guest_is_in_a_backup_job(guest: str, proxmox: ProxmoxFacts, inventory: 
     )
     if row.kind != "lxc":
         return
-    left_out = mount_points_without_backup(guest_next_start_config(proxmox, row))
+    config = guest_next_start_config(proxmox, row)
+    left_out, commands = mount_points_without_backup(config), proxmox_guest_commands(row)
+    include = chain(
+        *(commands.set_option(key, f"{text},backup=1") for key, text in left_out.items())
+    )
     expect(
         not left_out,
         f"backups of {guest} leave out {', '.join(left_out)}, because backup=1 is not "
         "set on those mount points",
         evidence=guest_config_source(proxmox, row),
-        fix=chain(
-            *(
-                proxmox_guest_commands(row).set_option(key, f"{text},backup=1")
-                for key, text in left_out.items()
-            )
-        ).with_note("use backup=0 if leaving it out is intended"),
+        fix=with_pending_note(include, is_running=row.running).as_advice(
+            "set backup=0 if that is intended; otherwise"
+        ),
+    )
+    awaiting = mount_points_awaiting_backup(guest_current_config(proxmox, row), config)
+    expect(
+        not awaiting,
+        f"backups of {guest} still leave out {', '.join(awaiting)}, because backup=1 is only "
+        "pending",
+        evidence=proxmox.next_start_configs[row.path].pending.source,
+        fix=Fix.advice(f"restart container {row.vmid} from Proxmox VE, and then back it up"),
     )
 
 
@@ -367,7 +380,9 @@ def test_missed_backups_are_made_up_for(proxmox: ProxmoxFacts) -> None:
         f"backup job {', '.join(without_catch_up)} does not catch up on a run missed while a node "
         "was off",
         evidence=proxmox.backup_jobs.source,
-        fix=chain(*map(repeat_missed_backups, without_catch_up)),
+        fix=chain(*map(repeat_missed_backups, without_catch_up)).as_advice(
+            "if a backup may run right after a boot"
+        ),
     )
 
 

@@ -17,6 +17,7 @@ from blackstart.helpers.clusters import (
     MemberLossOutcome,
     active_ha_guests,
     cluster_evidence,
+    end_ha_maintenance,
     failover_targets,
     guest_resources_missing_on_node,
     guests_failing_over,
@@ -27,8 +28,7 @@ from blackstart.helpers.clusters import (
     node_bound_devices,
     proxmox_cluster_of_node,
     replica_failover_harm_and_fix,
-    run_replication,
-    set_ha_maintenance,
+    retry_failed_replication,
     unshared_mount_points,
     why_survivors_would_not_fence,
     would_migrate_guests_at_shutdown,
@@ -389,9 +389,7 @@ def test_high_availability_is_at_work(hypervisor: str, proxmox: ProxmoxFacts) ->
             "arm it again once the maintenance is over (arm-ha in ha-manager(1))"
         )
     if hypervisor in seen.maintenance:
-        wrong[f"{hypervisor} is in maintenance mode"] = set_ha_maintenance(
-            hypervisor, enabled=False
-        )
+        wrong[f"{hypervisor} is in maintenance mode"] = end_ha_maintenance(hypervisor)
     expect(
         not wrong,
         " and ".join(wrong),
@@ -527,22 +525,23 @@ def test_replication_is_fresh(hypervisor: str, proxmox: ProxmoxFacts) -> None:
     if not value_of(jobs):
         pytest.skip(f"{hypervisor} replicates no guest ({jobs.source})")
     off = value_of(proxmox.disabled_replication)
-    wrong = {}
+    wrong, fixes = {}, []
     for job in value_of(jobs):
         due = job.next_sync or job.last_sync + DAY_S
-        late = proxmox.taken_at - due > SYNC_LATE_S
         if job.failures or job.error:
             wrong[job.id] = f"failed {job.failures} times: {job.error or 'no reason given'}"
         elif job.id in off:
             wrong[job.id] = "is disabled"
-        elif late:
+        elif proxmox.taken_at - due > SYNC_LATE_S:
             wrong[job.id] = "is overdue"
-    fixes = (
-        Fix.advice(f"turn on the job {name} under Datacenter > Replication")
-        if name in off
-        else run_replication(name)
-        for name in wrong
-    )
+        else:
+            continue
+        if job.id in off:
+            fixes.append(Fix.advice(f"turn on the job {job.id} under Datacenter > Replication"))
+        elif job.failures or job.error:
+            fixes.append(retry_failed_replication(job.id))
+        else:
+            fixes.append(Fix.advice("", "pvesr status", "systemctl status pvescheduler"))
     expect(
         not wrong,
         "; ".join(f"replication job {name} on {hypervisor} {why}" for name, why in wrong.items()),

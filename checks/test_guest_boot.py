@@ -29,6 +29,7 @@ from blackstart.helpers.guests import (
     require_visible_to_token,
     vm_boot_order,
     vm_disk_keys,
+    with_pending_note,
 )
 
 pytestmark = pytest.mark.check
@@ -80,8 +81,10 @@ def test_guest_is_started_by_high_availability(
         fix = _commands(inventory, guest).clear_ha_error().as_advice("correct the cause, then")
     elif service.state in ERROR_STATES:
         fix = Fix.advice("check the guest's node, and where else it may run", "ha-manager status")
-    else:
+    elif service.requested == "stopped" and not is_undeclared(inventory.guests[guest]):
         fix = start_ha_guest(row.sid)
+    else:
+        fix = start_ha_guest(row.sid).as_advice("unless that state is deliberate")
     expect(
         service.requested not in NOT_STARTED and service.state not in (*NOT_STARTED, *ERROR_STATES),
         f"high availability will not start {guest}: the requested state is {service.requested} "
@@ -153,15 +156,20 @@ def test_guest_is_running(
         if hypervisor_and_bmc_facts.proxmox
         else None
     )
+    condition = "if it should run" if is_undeclared(declared) else ""
     for service in ha.managed if ha else ():
         if service.vmid == declared.vmid and service.state == "error":
             reason += "; its HA state is error"
-            fix = commands.clear_ha_error().as_advice("correct the cause, then").on(service.node)
+            fix, condition = commands.clear_ha_error().on(service.node), "correct the cause, then"
     if plan and plan.start_error and plan.start_error.value:
         reason += f"; its last start failed: {plan.start_error.value}"
         evidence.append(plan.start_error.source)
+        condition = "correct the cause, then"
     expect(
-        status == "running", f"{guest} is {status}, but {reason}", evidence=tuple(evidence), fix=fix
+        status == "running",
+        f"{guest} is {status}, but {reason}",
+        evidence=tuple(evidence),
+        fix=fix.as_advice(condition) if condition else fix,
     )
 
 
@@ -190,14 +198,15 @@ def test_guest_runs_once_it_is_started(guest: str, facts: SiteFacts, inventory: 
 
     ``freeze`` starts a guest paused, and a template is never started (qm.conf(5)).
     """
-    config = guest_facts(facts, guest).config
-    values = value_of(config)
+    seen = guest_facts(facts, guest)
+    values = value_of(seen.config)
     holding = [key for key in ("freeze", "template") if values.get(key) == "1"]
+    unfreeze = _commands(inventory, guest).unset_option("freeze")
     expect(
         not holding,
         f"{guest} has {' and '.join(holding)} set, so it would not run after a reboot",
-        evidence=config.source,
-        fix=_commands(inventory, guest).unset_option("freeze")
+        evidence=seen.config.source,
+        fix=with_pending_note(unfreeze, is_running=seen.status.value != "stopped")
         if holding == ["freeze"]
         else "clone the template and declare the clone",
     )
@@ -218,14 +227,17 @@ def test_guest_boots_from_a_disk_that_it_has(
     if row.kind == "lxc" or not own or not order:
         pytest.skip(f"{guest} has no disk or no boot order ({guest_config_source(proxmox, row)})")
     first = first_bootable_device(config)
-    better = dict.fromkeys((*own, *order))
+    disks_first = ";".join(dict.fromkeys((*own, *order)))
+    reorder = _commands(inventory, guest).set_option("boot", f"order={disks_first}")
     expect(
         first is not None and "media=cdrom" not in config[first],
         f"{guest} would boot from "
         f"{first or 'none of its disks'}{', a CD-ROM image' * bool(first)} (boot: "
         f"{config.get('boot', 'cdn')})",
         evidence=guest_config_source(proxmox, row),
-        fix=_commands(inventory, guest).set_option("boot", f"order={';'.join(better)}"),
+        fix=with_pending_note(reorder, is_running=row.running).as_advice(
+            f"if it should boot from {own[0]}"
+        ),
     )
 
 
@@ -263,24 +275,37 @@ def test_no_change_waits_for_the_next_start(
 
     The next start applies every pending change, including forgotten ones (qm(1), pending).
 
-    Notes: Not checked: pending cloud-init changes, which take one more request for each guest.
-    ``every_source_agrees`` compares the addresses.
+    Notes: A change of only a volume's ``backup`` flag passes. Not checked: pending cloud-init
+    changes, which take one more request for each guest. ``every_source_agrees`` compares the
+    addresses.
     """
     row = find_proxmox_guest(proxmox, inventory, guest)
     guest_next_start_config(proxmox, row)
     pending = proxmox.next_start_configs[row.path].pending
+    changes = [
+        change
+        for change in value_of(pending)
+        if _without_backup_flag(change.now) != _without_backup_flag(change.then)
+    ]
     waiting = [
         f"{change.key}: {change.now or 'nothing'} -> {change.then or 'nothing'}"
-        for change in value_of(pending)
+        for change in changes
     ]
     expect(
         not waiting,
         f"the next start of {guest} applies pending changes: {'; '.join(waiting)}",
         evidence=pending.source,
         fix=_commands(inventory, guest)
-        .set_option("revert", ",".join(change.key for change in value_of(pending)))
-        .as_advice("if that is not intended"),
+        .set_option("revert", ",".join(change.key for change in changes))
+        .as_advice("restart the guest from Proxmox VE to test them, or if they are not intended"),
     )
+
+
+def _without_backup_flag(value: str | None) -> set[str] | None:
+    """Return the parts of a property string, which Proxmox VE may reorder."""
+    if value is None:
+        return None
+    return {part for part in value.split(",") if not part.startswith("backup=")}
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility")

@@ -41,11 +41,13 @@ from blackstart.helpers.guests import (
     node_facts,
     parse_property_string,
     proxmox_guest_commands,
+    replace_missing_vm_drive,
     require_visible_to_token,
     storage_problem,
     storage_problem_fix,
     volumes_needed_to_start,
     volumes_opened_at_start,
+    with_pending_note,
 )
 from blackstart.helpers.storage import is_numbered_device
 
@@ -85,23 +87,25 @@ def test_uefi_guest_has_its_efi_disk(
         pytest.skip(f"{guest} does not use UEFI firmware ({source})")
     volumes = volumes_needed_to_start(proxmox, row)
     disk = [item for item in volumes if item.key == EFI]
-    storages = (item.store for item in (*disk, *volumes) if item.store and not item.is_read)
-    fix = f"add an EFI disk to {guest} under Hardware"
-    if storage := next(storages, None):
-        keys = ",pre-enrolled-keys=1" if "pre-enrolled-keys=1" in config.get(EFI, "") else ""
-        fix = create_vm_drive(row.vmid, EFI, f"{storage}:0,efitype=4m{keys}", replace=EFI in config)
+    storage = next((item.store for item in volumes if item.store and not item.is_read), None)
+    fix = Fix.advice(f"add an EFI disk to {guest} under Hardware")
+    if storage:
+        fix = with_pending_note(
+            create_vm_drive(row.vmid, EFI, f"{storage}:0,efitype=4m"), is_running=row.running
+        )
     expect(
         EFI in config,
         f"{guest} uses UEFI but has no {EFI} to keep its boot entries",
         evidence=source,
         fix=fix,
     )
-    expect(
-        not missing_volumes(proxmox, row, disk),
-        f"{guest} would not start: its EFI disk {config[EFI].split(',')[0]} does not exist",
-        evidence=(source, _content_list_source(proxmox, row.node, disk[0].store if disk else None)),
-        fix=fix,
-    )
+    if missing := missing_volumes(proxmox, row, disk):
+        expect(
+            False,
+            f"{guest} would not start: its EFI disk {missing[0].volid} does not exist",
+            evidence=(source, _content_list_source(proxmox, row.node, missing[0].store)),
+            fix=_missing_efi_disk_fix(proxmox, row, missing[0]),
+        )
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
@@ -346,13 +350,40 @@ def _content_list_source(proxmox: ProxmoxFacts, node: str, store: str | None) ->
     return seen.source if seen is not None else f"no content list of storage {store}"
 
 
+def _missing_efi_disk_fix(proxmox: ProxmoxFacts, row: ProxmoxGuest, disk: GuestVolume) -> Fix:
+    """Return the fix that allocates an EFI disk like the missing one, unless more is missing.
+
+    A new volume gets the first free name, which could be that of another missing disk.
+    """
+    neighbours = [
+        volume
+        for volume in volumes_needed_to_start(proxmox, row)
+        if volume.store == disk.store and volume != disk and not volume.is_read
+    ]
+    if missing_volumes(proxmox, row, neighbours):
+        return Fix.advice(
+            f"other disks of the guest are missing too, so check that {disk.store} is mounted "
+            "before you restore anything"
+        )
+    options = parse_property_string(guest_next_start_config(proxmox, row)[EFI], "volume")
+    drive = f"{disk.store}:0,efitype=4m"
+    if disk.volid.endswith(".qcow2"):  # a raw disk would rule out snapshots of the guest
+        drive += ",format=qcow2"
+    if options.get("pre-enrolled-keys") == "1":
+        drive += ",pre-enrolled-keys=1"
+    fix = replace_missing_vm_drive(row.vmid, EFI, drive, missing=disk.volid)
+    return with_pending_note(fix, is_running=row.running)
+
+
 def _missing_volume_fix(row: ProxmoxGuest, volume: GuestVolume) -> Fix:
     key = volume.key
     if volume.is_cloud_init:
-        fix = create_vm_drive(row.vmid, key, f"{volume.store}:cloudinit", replace=True)
+        drive = f"{volume.store}:cloudinit"
+        fix = replace_missing_vm_drive(row.vmid, key, drive, missing=volume.volid)
         return fix.as_advice("with the guest off")
     if volume.cdrom:
-        return proxmox_guest_commands(row).set_option(key, "none,media=cdrom")
+        eject = proxmox_guest_commands(row).set_option(key, "none,media=cdrom")
+        return eject.as_advice("restore the image, or if the guest does not need it")
     if key in ("hookscript", "cicustom"):
         return Fix.advice(f"restore the file, or remove it from the guest's option {key}")
     return Fix.advice(

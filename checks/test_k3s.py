@@ -77,7 +77,10 @@ def test_every_k3s_node_takes_pods(facts: SiteFacts, inventory: Inventory) -> No
         evidence=facts.k3s.nodes.source,
         fix=join_fixes(
             [
-                *(uncordon_node("kubectl", name) for name in cordoned),
+                *(
+                    uncordon_node("kubectl", name).as_advice("once the maintenance is over")
+                    for name in cordoned
+                ),
                 *(Fix.advice("start the node that is down, or remove it") for _ in away),
             ]
         ),

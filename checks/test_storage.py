@@ -204,7 +204,7 @@ def test_directory_store_on_a_mount_says_so(
         "fails",
         evidence=(proxmox.storages.source, host.mounts.source),
         fix=join_fixes(
-            set_storage_option(storage.name, "is_mountpoint", path) for storage, path in silent
+            _require_mount_fix(proxmox, hypervisor, storage, path) for storage, path in silent
         ),
     )
     require_visible_to_token(proxmox, "/storage")
@@ -368,6 +368,16 @@ def _mounts_required_at_boot(boot: HostBootFacts) -> set[str]:
         if is_required_for_boot(it) and not is_in_remote_fs_target(it)
     )
     return {it.path for it in lines} | {it.where for it in units if it.name in required}
+
+
+def _require_mount_fix(
+    proxmox: ProxmoxFacts, node: str, storage: ProxmoxStorageConfig, path: str
+) -> Fix:
+    """Return the fix that sets ``is_mountpoint``, or advice if it would affect other nodes."""
+    fix = set_storage_option(storage.name, "is_mountpoint", path)
+    if set(storage.nodes or proxmox.online.value or ()) == {node}:
+        return fix
+    return fix.as_advice(f"if {path} is a mount point on every node that has {storage.name}")
 
 
 def _move_to_local_storage_fix(row: ProxmoxGuest, item: GuestVolume) -> Fix:

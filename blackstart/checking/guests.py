@@ -6,7 +6,11 @@ from collections.abc import Iterable
 
 from blackstart.checking import value_of
 from blackstart.errors import Unproven
-from blackstart.model.hypervisors.guest_storage import find_storage_problem, is_storage_inactive
+from blackstart.model.hypervisors.guest_storage import (
+    allow_content_advice,
+    find_storage_problem,
+    is_storage_inactive,
+)
 from blackstart.model.hypervisors.guest_volumes import (
     GuestVolume,
     volid_without_template,
@@ -22,7 +26,6 @@ from blackstart.model.hypervisors.proxmox_facts import (
 )
 from blackstart.model.hypervisors.restore_points import restorable_backups
 from blackstart.model.repairs.guests import GuestCommands
-from blackstart.model.repairs.proxmox import set_storage_option
 from blackstart.model.repairs.proxmox_privileges import grant
 from blackstart.model.results.cause import FindingRootCause, storage_not_active_cause
 from blackstart.model.site.inventory import Inventory
@@ -86,6 +89,17 @@ def guest_next_start_config(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> dict[st
             f"the configuration of {row.path} on {row.node} could not be read", because=away
         )
     return value_of(proxmox.next_start_configs[row.path].config)
+
+
+def guest_current_config(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> dict[str, str]:
+    """Return the configuration without pending changes, as backups and migrations use it.
+
+    Raises ``Unproven`` if unavailable.
+    """
+    config = guest_next_start_config(proxmox, row)
+    changes = value_of(proxmox.next_start_configs[row.path].pending)
+    merged = config | {change.key: change.now for change in changes}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
 def guest_config_source(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> str:
@@ -192,7 +206,7 @@ def _require_volume_visible(proxmox: ProxmoxFacts, row: ProxmoxGuest, item: Gues
         raise Unproven(
             f"storage {declared.name} does not list {item.content} because that content type is "
             "not enabled on it",
-            fix=set_storage_option(declared.name, "content", *declared.content, item.content),
+            fix=allow_content_advice(declared.name, declared.content, item.content),
         )
     if item.content in _SHOWN_TO_AUDITORS:
         return

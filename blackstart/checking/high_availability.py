@@ -9,6 +9,7 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, value_of
 from blackstart.checking.guests import (
+    guest_current_config,
     guest_next_start_config,
     node_facts,
     storage_definitions,
@@ -16,7 +17,11 @@ from blackstart.checking.guests import (
 )
 from blackstart.errors import Unproven
 from blackstart.model.hypervisors.guest_network import nic_bridges
-from blackstart.model.hypervisors.guest_volumes import mapped_devices, parse_property_string
+from blackstart.model.hypervisors.guest_volumes import (
+    mapped_devices,
+    parse_property_string,
+    volumes_opened_at_start,
+)
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxGuest
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
@@ -110,7 +115,12 @@ def node_bound_devices(proxmox: ProxmoxFacts, row: ProxmoxGuest) -> list[str]:
 
     A ``spice`` USB port is not tied to a node.
     """
-    config = guest_next_start_config(proxmox, row)
+    return _node_bound_devices(proxmox, row, guest_next_start_config(proxmox, row))
+
+
+def _node_bound_devices(
+    proxmox: ProxmoxFacts, row: ProxmoxGuest, config: Mapping[str, str]
+) -> list[str]:
     mapped = {key: (kind, name) for key, kind, name in mapped_devices(config)}
     found = [
         key
@@ -134,10 +144,10 @@ def migration_obstacles(
 ) -> list[str]:
     """Return why high availability cannot migrate a running guest to any other node.
 
-    Local disks are no obstacle, because a migration copies them.
+    Local disks are no obstacle, because a migration copies them. A pending change removes none.
     """
-    config = guest_next_start_config(proxmox, row)
-    devices = {*node_bound_devices(proxmox, row)}
+    config = guest_current_config(proxmox, row)
+    devices = {*_node_bound_devices(proxmox, row, config)}
     # A mapped PCI device may support live migration; other mapped devices never do.
     devices |= {key for key, kind, _ in mapped_devices(config) if kind != "pci"}
     devices |= {
@@ -145,7 +155,7 @@ def migration_obstacles(
         for key, text in config.items()
         if re.fullmatch(r"(serial|parallel)\d+|ivshmem", key) and text != "socket"
     }
-    discs = [it for it in volumes_needed_to_start(proxmox, row) if it.cdrom and it.content == "iso"]
+    discs = [it for it in volumes_opened_at_start(config) if it.cdrom and it.content == "iso"]
     stores = storage_definitions(proxmox, (disc.store for disc in discs))
     shared = {name for name, store in stores.items() if store.shared}
     obstacles = [

@@ -27,7 +27,13 @@ from blackstart.model.hypervisors.high_availability import (
     why_survivors_would_not_fence,
 )
 from blackstart.model.repairs.maas import disable_maas_image_sync
-from blackstart.model.repairs.proxmox import run_replication, set_ha_maintenance, start_ha_guest
+from blackstart.model.repairs.proxmox import (
+    end_ha_maintenance,
+    retry_failed_replication,
+    run_replication,
+    set_ha_maintenance,
+    start_ha_guest,
+)
 from blackstart.model.site.redundancy import declared_guest_clusters, service_by_critical_guest
 from blackstart.model.snapshots.precondition_facts import restart_after_ha_error_command
 from blackstart.observe.clusters.kinds.proxmox import proxmox_cluster_of_node
@@ -44,6 +50,7 @@ __all__ = [
     "cluster_evidence",
     "declared_guest_clusters",
     "disable_maas_image_sync",
+    "end_ha_maintenance",
     "expect_no_ruling_with_outcome",
     "expect_redundancy",
     "failover_targets",
@@ -63,6 +70,7 @@ __all__ = [
     "replica_failover_harm_and_fix",
     "require_cluster_views",
     "restart_after_ha_error_command",
+    "retry_failed_replication",
     "run_replication",
     "service_by_critical_guest",
     "set_ha_maintenance",

@@ -10,6 +10,7 @@ from blackstart.checking.guests import (
     grant_privileges_command,
     guest_backups,
     guest_config_source,
+    guest_current_config,
     guest_next_start_config,
     inactive_storage_cause,
     is_ha_managed,
@@ -39,6 +40,7 @@ from blackstart.model.hypervisors.guest_volumes import (
     first_bootable_device,
     mapped_devices,
     memory_range_mib,
+    mount_points_awaiting_backup,
     mount_points_without_backup,
     parse_property_string,
     pinned_machine_version,
@@ -61,11 +63,12 @@ from blackstart.model.hypervisors.restore_points import (
     is_backup_unfinished,
     restorable_backups,
 )
-from blackstart.model.repairs.guests import GuestCommands
+from blackstart.model.repairs.guests import GuestCommands, with_pending_note
 from blackstart.model.repairs.proxmox import (
     back_up_guest,
     create_vm_drive,
     repeat_missed_backups,
+    replace_missing_vm_drive,
     set_storage_option,
 )
 from blackstart.model.site.census import is_undeclared, without_undeclared_guests
@@ -94,6 +97,7 @@ __all__ = [
     "grant_privileges_command",
     "guest_backups",
     "guest_config_source",
+    "guest_current_config",
     "guest_id_and_tool",
     "guest_next_start_config",
     "has_queryable_hypervisor",
@@ -107,6 +111,7 @@ __all__ = [
     "mapped_devices",
     "memory_range_mib",
     "missing_volumes",
+    "mount_points_awaiting_backup",
     "mount_points_without_backup",
     "nic_bridges",
     "node_facts",
@@ -115,6 +120,7 @@ __all__ = [
     "proxmox_cluster_members",
     "proxmox_guest_commands",
     "repeat_missed_backups",
+    "replace_missing_vm_drive",
     "require_storage_state_known",
     "require_visible_to_token",
     "restorable_backups",
@@ -128,5 +134,6 @@ __all__ = [
     "vm_disk_keys",
     "volumes_needed_to_start",
     "volumes_opened_at_start",
+    "with_pending_note",
     "without_undeclared_guests",
 ]

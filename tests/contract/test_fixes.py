@@ -26,6 +26,7 @@ CONFIG = {"qm": "/nodes/{node}/qemu/{vmid}/config", "pct": "/nodes/{node}/lxc/{v
 BEHIND = {
     "qm set": ("PUT", CONFIG["qm"]),
     "pct set": ("PUT", CONFIG["pct"]),
+    "qm config": ("GET", CONFIG["qm"]),
     "qm start": ("POST", "/nodes/{node}/qemu/{vmid}/status/start"),
     "qm resume": ("POST", "/nodes/{node}/qemu/{vmid}/status/resume"),
     "qm create": ("POST", "/nodes/{node}/qemu"),
@@ -95,7 +96,7 @@ _OF_HOSTS = re.compile(
 )
 _FLAG = re.compile(r"(?<=\s)--?[a-zA-Z][\w-]*")
 _PVE = re.compile(
-    r"(?<![\w/-])((?:qm|pct|pvesm|ha-manager|pvecm|pvesr|vzdump|pvesh|pvenode) [^;,&()#]+)"
+    r"(?<![\w/-])((?:qm|pct|pvesm|ha-manager|pvecm|pvesr|vzdump|pvesh|pvenode) [^;,&|()#]+)"
 )
 _MAAS = re.compile(r"(?<![\w/-])maas \"\$profile\" ([\w-]+) ([\w-]+)")
 _OPTION = re.compile(r"--([\w-]+)")

@@ -20,6 +20,7 @@ from blackstart.drivers.proxmox.driver import examine_token
 from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
 from blackstart.drivers.proxmox.survey import survey
 from blackstart.drivers.time import SystemClock
+from blackstart.model.results.fixes import label_of
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.rack.standins.pve.accounts import ROLES, hashed_token, parse_accounts
@@ -129,6 +130,8 @@ STATES = {
         f"acl:1:/vms/100:{TOKEN}:PVEAuditor:",
         f"acl:1:/storage/local:{USER},{TOKEN}:PVEAuditor:",
     ),
+}
+BARRED_STATES = {
     "all stores barred": (AUDITS, f"acl:1:/storage:{TOKEN}:NoAccess:"),
     "a guest barred": (
         AUDITS,
@@ -148,6 +151,17 @@ def test_doctor_asks_once(state: str, owner: Owner) -> None:
         owner.types(before.fix)
         assert owner.doctor().said == ENOUGH
     assert {"VM.Backup", "VM.PowerMgmt"} <= owner.may("/vms/100")
+
+
+@pytest.mark.parametrize("state", BARRED_STATES)
+def test_no_access_is_removed_only_by_a_separate_decision(state: str, owner: Owner) -> None:
+    owner.has(*BARRED_STATES[state])
+    fix = owner.doctor().fix
+    assert label_of(fix) == "inspect"
+    owner.types(fix)
+    assert "NoAccess" in (owner.etc_pve / "user.cfg").read_text()
+    owner.types(re.search("hidden on purpose: (.*? --roles NoAccess)", fix)[1])
+    assert owner.doctor().said == ENOUGH
 
 
 def test_a_deeper_entry_is_named_and_nobody_else_gains_or_loses(owner: Owner) -> None:

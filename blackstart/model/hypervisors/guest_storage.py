@@ -8,6 +8,7 @@ from typing import Literal
 from blackstart.model.hypervisors.guest_volumes import GuestVolume
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig, ProxmoxStorageState
 from blackstart.model.repairs.proxmox import set_storage_option
+from blackstart.model.results.fixes import Fix
 
 FULL = 0.99
 """The usage from which a thin-provisioned image cannot grow, so its guest stops at a write."""
@@ -99,15 +100,25 @@ def _runtime_problem(
     return None
 
 
+def allow_content_advice(storage: str, allowed: Iterable[str], content: str) -> Fix:
+    """Return advice for a volume whose content type its storage does not allow."""
+    fix = set_storage_option(storage, "content", *allowed, content)
+    return fix.as_advice(f"move the volume, or if {storage} may hold {content}")
+
+
 def storage_problem_fix(problem: str, storage: str | None, node: str) -> str:
-    """Return the fix for a ``StorageProblem``, as a command where there is one."""
+    """Return advice for a ``StorageProblem``. A storage's restrictions may be deliberate."""
     if not isinstance(problem, StorageProblem):
         problem = StorageProblem.of("inactive", problem)
     name = str(storage)
     return {
-        "disabled": set_storage_option(name, "disable", "0"),
-        "other-nodes": set_storage_option(name, "nodes", *problem.allowed, node),
-        "content": set_storage_option(name, "content", *problem.allowed, problem.content),
+        "disabled": set_storage_option(name, "disable", "0").as_advice(
+            f"unless {name} is disabled on purpose"
+        ),
+        "other-nodes": set_storage_option(name, "nodes", *problem.allowed, node).as_advice(
+            f"move the guest, or if {node} has its volumes on {name}"
+        ),
+        "content": allow_content_advice(name, problem.allowed, problem.content),
         "missing": f"add the storage {storage} again, or point the guest at another storage",
         "full": f"free up space on {storage}; to see its largest volumes: pvesm list {storage}",
         "inactive": (

@@ -112,6 +112,24 @@ def mount_points_without_backup(config: Mapping[str, str]) -> dict[str, str]:
     }
 
 
+def mount_points_awaiting_backup(
+    current: Mapping[str, str], next_start: Mapping[str, str]
+) -> list[str]:
+    """Return the mount points that backups omit until a pending ``backup=1`` is applied."""
+    return [
+        key
+        for key, text in sorted(current.items())
+        if re.fullmatch("mp[0-9]+", key)
+        and not text.startswith("/")
+        and not _has_backup_flag(text)
+        and _has_backup_flag(next_start.get(key, ""))
+    ]
+
+
+def _has_backup_flag(text: str) -> bool:
+    return parse_property_string(text).get("backup", "").lower() in ("1", "on", "yes", "true")
+
+
 def pinned_machine_version(config: Mapping[str, str]) -> str | None:
     """Return the QEMU machine version that a guest is pinned to, such as ``pc-q35-9.0``, if any.
 

@@ -10,9 +10,30 @@ from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.repairs.proxmox import clear_ha_error
 from blackstart.model.results.fixes import Fix, FixEffect
 
-START_GUEST = FixKind("start-guest", Proof.EXEMPT, FixEffect.TEMPORARY)
-UNLOCK_GUEST = FixKind("unlock-guest", Proof.EXEMPT)
-SET_GUEST_OPTION = FixKind("set-guest-option", Proof.EXEMPT)
+START_GUEST = FixKind(
+    "start-guest",
+    Proof.EXEMPT,
+    FixEffect.TEMPORARY,
+    assumes="The guest should run, and no copy of it runs elsewhere.",
+    undo="Shut the guest down, or pause it again.",
+    starts=True,
+)
+UNLOCK_GUEST = FixKind(
+    "unlock-guest",
+    Proof.EXEMPT,
+    FixEffect.ADVICE,
+    assumes="The task that set the lock has ended, and has left the guest's disks intact.",
+    undo="With qm set or pct set, set the option lock to the value that the finding names.",
+)
+SET_GUEST_OPTION = FixKind(
+    "set-guest-option",
+    Proof.EXEMPT,
+    assumes="The option's current value is not deliberate, and the guest should run after every "
+    "boot.",
+    undo="Set the option back to the value that the finding describes. For autostart in libvirt, "
+    "repeat the command with --disable.",
+    starts=True,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,13 +94,20 @@ class GuestCommands:
         return SET_GUEST_OPTION.fix(self.command("set", "--delete", quote(key)))
 
     def make_persistent(self) -> Fix:
-        """Return the fix that keeps Incus from deleting an ephemeral instance when it stops."""
-        return SET_GUEST_OPTION.fix(self.command("config set", "--property", "ephemeral=false"))
+        """Return advice that keeps Incus from deleting an ephemeral instance when it stops."""
+        fix = SET_GUEST_OPTION.fix(self.command("config set", "--property", "ephemeral=false"))
+        return fix.as_advice(f"to keep {self.guest_id}")
 
     def unlock(self) -> Fix:
-        """Return the fix that removes a lock of Proxmox VE. The caller must say when it is safe."""
+        """Return advice to remove a lock of Proxmox VE. The caller must say when it is safe."""
         return UNLOCK_GUEST.fix(self.command("unlock"))
 
     def clear_ha_error(self) -> Fix:
-        """Return the fix that makes the HA manager start a guest on which it has given up."""
+        """Return advice to make the HA manager start a guest on which it has given up."""
         return clear_ha_error(f"{'vm' if self.is_vm else 'ct'}:{self.guest_id}")
+
+
+def with_pending_note(fix: Fix, *, is_running: bool) -> Fix:
+    """Add a note to a change that Proxmox VE does not apply to a running guest."""
+    note = "the change is pending until you restart the guest from Proxmox VE"
+    return fix.with_note(note) if is_running else fix

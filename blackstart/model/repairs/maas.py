@@ -13,32 +13,46 @@ DISABLE_IMAGE_SYNC = FixKind(
     Proof.VENDOR_SOURCE,
     FixEffect.ADVICE,
     source="canonical/maas: src/maasserver/api/maas.py",
+    assumes="You will import new boot images yourself.",
+    undo="Repeat the command with value=true.",
 )
 SET_UPSTREAM_DNS = FixKind(
     "set-maas-upstream-dns",
     Proof.VENDOR_SOURCE,
     FixEffect.ADVICE,
     source="canonical/maas: src/maasserver/api/maas.py",
+    assumes="The earlier forwarders are still the right ones, and MAAS's setting has no others "
+    "that you need.",
+    undo="Repeat the command with the current forwarders, which the finding names.",
 )
+# MAAS rejects a repetition of each of the following calls, before it changes anything.
 CREATE_DEVICE = FixKind(
     "create-maas-device",
     Proof.VENDOR_SOURCE,
     source="canonical/maas: src/maasserver/api/devices.py",
+    assumes="The machine keeps this MAC address, and you do not plan to enlist it in MAAS.",
+    undo="Delete the new device in MAAS, which also releases its address.",
 )
 LINK_ADDRESS = FixKind(
     "link-maas-address",
     Proof.VENDOR_SOURCE,
     source="canonical/maas: src/maasserver/forms/interface_link.py",
+    assumes="The inventory has the right address, and no other machine uses it.",
+    undo="In MAAS, set the IP assignment of the device's interface back to dynamic.",
 )
 CREATE_RESERVED_IP = FixKind(
     "create-maas-reserved-ip",
     Proof.VENDOR_SOURCE,
     source="canonical/maas: src/maasserver/forms/reservedip.py",
+    assumes="The inventory has the right address, and no other machine uses it.",
+    undo="In MAAS, delete the new entry from the subnet's address reservations.",
 )
 CREATE_DNS_RECORD = FixKind(
     "create-maas-dns-record",
     Proof.VENDOR_SOURCE,
     source="canonical/maas: src/maasserver/forms/dnsresource.py",
+    assumes="The name should keep its current addresses, and nothing updates it dynamically.",
+    undo="In MAAS, delete the new record from its domain.",
 )
 
 # With no profile or with several, the CLI rejects the name, so it never changes the wrong MAAS.

@@ -8,46 +8,129 @@ from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect
 
 CREATE_VM_DRIVE = FixKind(
-    "create-vm-drive", Proof.VENDOR_SOURCE, source="proxmox/qemu-server: src/PVE/API2/Qemu.pm"
+    "create-vm-drive",
+    Proof.VENDOR_SOURCE,
+    source="proxmox/qemu-server: src/PVE/API2/Qemu.pm",
+    assumes="The storage is mounted and complete, and you do not want to restore the drive from a "
+    "backup. A new EFI disk has no boot entries and none of your own Secure Boot keys, and "
+    "BitLocker may ask for its recovery key.",
+    undo="With the guest off, detach and remove the new drive under Hardware. The finding names "
+    "the volume that was configured before, if any.",
 )
 SET_STORAGE_OPTION = FixKind(
     "set-storage-option",
     Proof.VENDOR_SOURCE,
     source="proxmox/pve-storage: src/PVE/API2/Storage/Config.pm",
+    assumes="The option's current value is not deliberate, and the new value suits every node "
+    "that has this storage.",
+    undo="With pvesm set, delete is_mountpoint, disable the storage again, or repeat the list of "
+    "nodes or content types without its last entry.",
 )
 BACK_UP_GUEST = FixKind(
-    "back-up-guest", Proof.VENDOR_SOURCE, source="proxmox/pve-manager: PVE/VZDump.pm"
+    "back-up-guest",
+    Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
+    source="proxmox/pve-manager: PVE/VZDump.pm",
+    assumes="The storage has room, and the guest may be slowed down or paused now. Each run adds "
+    "a backup, which counts towards the retention of the next scheduled run.",
+    undo="Remove the new backup from the storage's list of backups.",
 )
 REPEAT_MISSED_BACKUPS = FixKind(
-    "repeat-missed-backups", Proof.VENDOR_SOURCE, source="proxmox/pve-manager: PVE/API2/Backup.pm"
+    "repeat-missed-backups",
+    Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
+    source="proxmox/pve-manager: PVE/API2/Backup.pm",
+    assumes="The backup job may run right after a boot, at any time of day.",
+    undo="Repeat the command with --repeat-missed 0.",
+    starts=True,
 )
 RUN_REPLICATION = FixKind(
-    "run-replication", Proof.VENDOR_SOURCE, source="proxmox/pve-manager: PVE/API2/Replication.pm"
+    "run-replication",
+    Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
+    source="proxmox/pve-manager: PVE/API2/Replication.pm",
+    assumes="The cause of the job's failure is gone, and the guest's current data is intact.",
+    undo="A replication cannot be undone: it replaces the copy on the target node.",
+    starts=True,
 )
 SET_HA_MAINTENANCE = FixKind(
     "set-ha-maintenance",
     Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
     source="proxmox/pve-ha-manager: src/PVE/CLI/ha_manager.pm",
+    assumes="The node's HA guests may be migrated now, which restarts containers.",
+    undo="Repeat the command with enable and disable exchanged. The guests are migrated again.",
 )
 _HA_RESOURCES = "proxmox/pve-ha-manager: src/PVE/API2/HA/Resources.pm"
-CLEAR_HA_ERROR = FixKind("clear-ha-error", Proof.VENDOR_SOURCE, source=_HA_RESOURCES)
-START_HA_GUEST = FixKind("start-ha-guest", Proof.VENDOR_SOURCE, source=_HA_RESOURCES)
-MIGRATE_HA_GUEST = FixKind("migrate-ha-guest", Proof.VENDOR_SOURCE, source=_HA_RESOURCES)
+CLEAR_HA_ERROR = FixKind(
+    "clear-ha-error",
+    Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
+    source=_HA_RESOURCES,
+    assumes="The cause of the error is gone, and the guest does not run on any node.",
+    undo="Set the guest's HA state to disabled with ha-manager set, which shuts it down.",
+    starts=True,
+)
+START_HA_GUEST = FixKind(
+    "start-ha-guest",
+    Proof.VENDOR_SOURCE,
+    source=_HA_RESOURCES,
+    assumes="The guest should run, and nobody has stopped it for maintenance.",
+    undo="With ha-manager set, request the state that the finding names. The states stopped and "
+    "disabled shut the guest down.",
+    starts=True,
+)
+MIGRATE_HA_GUEST = FixKind(
+    "migrate-ha-guest",
+    Proof.VENDOR_SOURCE,
+    FixEffect.ADVICE,
+    source=_HA_RESOURCES,
+    assumes="The target node has enough memory for the guest. A container is restarted.",
+    undo="Migrate the guest back with ha-manager migrate.",
+)
 FORCE_QUORUM = FixKind(
     "force-quorum",
     Proof.VENDOR_SOURCE,
     FixEffect.ADVICE,
     source="proxmox/pve-cluster: src/PVE/CLI/pvecm.pm",
+    assumes="Every node that is missing is switched off. Otherwise a guest could run twice.",
+    undo="The expected votes rise again when the missing nodes join. Guests that have started in "
+    "the meantime keep running.",
+    starts=True,
 )
 
 
 def create_vm_drive(vmid: int, key: str, drive: str, *, replace: bool = False) -> Fix:
-    """Return the fix that allocates an EFI disk or a cloud-init drive.
+    """Return advice to allocate an EFI disk or a cloud-init drive.
 
-    A replaced EFI disk is kept as an unused disk. A cloud-init image is generated at each start.
+    Without ``replace``, the command does nothing if the guest has that drive.
     """
-    detach = [f"qm set {vmid} --delete {key}"] if replace else []
-    return CREATE_VM_DRIVE.fix(*detach, f"qm set {vmid} --{key} {quote(drive)}")
+    if replace:
+        fix = CREATE_VM_DRIVE.fix(*_replace_drive_commands(vmid, key, drive))
+        return fix.as_advice(f"if the volume of {key} is lost")
+    has_drive = f"qm config {vmid} | grep -q ^{key}:"
+    create = f"qm set {vmid} --{key} {quote(drive)}"
+    return CREATE_VM_DRIVE.fix(f"{{ {has_drive} || {create}; }}").as_advice()
+
+
+def replace_missing_vm_drive(vmid: int, key: str, drive: str, *, missing: str) -> Fix:
+    """Return the fix that allocates a drive in place of the volume ``missing``.
+
+    The new volume may get the same name or another. Therefore the command acts only if the next
+    start would still use that name, and the storage answers and does not list it.
+    """
+    storage = missing.partition(":")[0]
+    conditions = (
+        f"qm config {vmid} | grep ^{key}: | grep -qwF {quote(missing)}",
+        f"volumes=$(pvesm list {quote(storage)})",
+        f'! echo "$volumes" | grep -qwF {quote(missing)}',
+    )
+    commands = " && ".join(_replace_drive_commands(vmid, key, drive))
+    return CREATE_VM_DRIVE.fix(f"if {' && '.join(conditions)}; then {commands}; fi")
+
+
+def _replace_drive_commands(vmid: int, key: str, drive: str) -> tuple[str, str]:
+    return f"qm set {vmid} --delete {key}", f"qm set {vmid} --{key} {quote(drive)}"
 
 
 def set_storage_option(storage: str, key: str, *values: str) -> Fix:
@@ -56,7 +139,7 @@ def set_storage_option(storage: str, key: str, *values: str) -> Fix:
 
 
 def back_up_guest(vmid: int, storage: str) -> Fix:
-    """Return the fix that backs up a guest, and prunes no older backup.
+    """Return advice to back up a guest, without pruning older backups.
 
     With ``--remove 0`` alone, vzdump fails if the storage's retention limit is reached.
     """
@@ -65,19 +148,30 @@ def back_up_guest(vmid: int, storage: str) -> Fix:
 
 
 def repeat_missed_backups(job: str) -> Fix:
-    """Return the fix that makes a backup job catch up after its node was off."""
+    """Return advice to make a backup job catch up after its node was off."""
     return REPEAT_MISSED_BACKUPS.fix(f"pvesh set /cluster/backup/{quote(job)} --repeat-missed 1")
 
 
 def run_replication(job: str) -> Fix:
-    """Return the fix that runs a replication job as soon as possible."""
+    """Return advice to run a replication job as soon as possible."""
     return RUN_REPLICATION.fix(f"pvesr schedule-now {quote(job)}")
 
 
+def retry_failed_replication(job: str) -> Fix:
+    """Return advice for a replication job whose last attempt has failed."""
+    log = f"/var/log/pve/replicate/{job}"
+    return run_replication(job).as_advice(f"correct the error in the log {log}, then")
+
+
 def set_ha_maintenance(node: str, *, enabled: bool) -> Fix:
-    """Return the fix that begins or ends a node's maintenance mode. Both migrate its HA guests."""
+    """Return advice to begin or end a node's maintenance mode. Both migrate its HA guests."""
     verb = "enable" if enabled else "disable"
     return SET_HA_MAINTENANCE.fix(f"ha-manager crm-command node-maintenance {verb} {quote(node)}")
+
+
+def end_ha_maintenance(node: str) -> Fix:
+    """Return advice for a node that its owner has put into maintenance mode."""
+    return set_ha_maintenance(node, enabled=False).as_advice("once the maintenance is over")
 
 
 def start_ha_guest(sid: str) -> Fix:
@@ -86,7 +180,7 @@ def start_ha_guest(sid: str) -> Fix:
 
 
 def clear_ha_error(sid: str) -> Fix:
-    """Return the fix that starts a guest whose HA state is ``error``.
+    """Return advice to start a guest whose HA state is ``error``.
 
     Only ``disabled`` is accepted in that state, and the manager needs a round of 10 s to leave it.
     That request would shut down a guest that has recovered, so the state is checked first.
@@ -100,7 +194,7 @@ def clear_ha_error(sid: str) -> Fix:
 
 
 def migrate_ha_guest(sid: str, node: str) -> Fix:
-    """Return the fix that makes the HA manager migrate a guest."""
+    """Return advice to make the HA manager migrate a guest."""
     return MIGRATE_HA_GUEST.fix(f"ha-manager migrate {quote(sid)} {quote(node)}")
 
 

@@ -17,6 +17,10 @@ GRANT_API_ACCESS = FixKind(
     "grant-api-access",
     Proof.VENDOR_SOURCE,
     source="proxmox/pve-access-control: src/PVE/API2/ACL.pm, src/PVE/API2/Role.pm",
+    assumes="The API token may have all privileges of the role Blackstart, which also allow it to "
+    "start and stop guests and to delete volumes and backups.",
+    undo="Remove the entries of the role Blackstart under Datacenter > Permissions, and add any "
+    "NoAccess entry that the command has deleted.",
 )
 
 ROLE = "Blackstart"
@@ -78,10 +82,9 @@ def _may_be_person(holder: str) -> bool:
 
 
 def remove_no_access_command(path: str, holders: Iterable[str]) -> Fix:
-    """Return the command that removes the role ``NoAccess``, which overrides all other roles."""
-    return GRANT_API_ACCESS.fix(
-        f"pveum acl delete {shlex.quote(path)} {_holder_options(holders)} --roles {NO_ACCESS}"
-    )
+    """Return advice to remove the role ``NoAccess``, which overrides all other roles."""
+    command = f"pveum acl delete {shlex.quote(path)} {_holder_options(holders)} --roles {NO_ACCESS}"
+    return GRANT_API_ACCESS.fix(command).as_advice(f"unless {path} is hidden on purpose")
 
 
 def token_and_its_user(who: str) -> tuple[str, ...]:

@@ -95,7 +95,7 @@ def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
     [
         (
             {"cordoned": True},
-            "*agent is cordoned and accepts no pods (api nodes); kubectl uncordon agent*",
+            "*agent is cordoned and accepts no pods (api nodes); once *: kubectl uncordon agent*",
         ),
         ({"ready": False, "why": "no news"}, "*agent is not ready: no news*or remove it*"),
     ],

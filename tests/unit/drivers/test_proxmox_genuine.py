@@ -89,7 +89,8 @@ def test_what_no_access_hides_is_found_in_the_access_list(
     token = ProxmoxApiToken("blackstart@pve", "look", "0")
     api = ProxmoxApiClient({"pve1": "127.0.0.1"}, token=token, ca=authority.ca, port=node.port)
     assert fetch_hidden_paths(api) == {
-        "/vms/100": "pveum acl delete /vms/100 --users blackstart@pve --tokens "
+        "/vms/100": "unless /vms/100 is hidden on purpose: "
+        "pveum acl delete /vms/100 --users blackstart@pve --tokens "
         "'blackstart@pve!look' --roles NoAccess"
     }
     api.close()

@@ -17,9 +17,9 @@ from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
 from blackstart.model.repairs.proxmox import (
     clear_ha_error,
+    end_ha_maintenance,
     force_quorum,
-    run_replication,
-    set_ha_maintenance,
+    retry_failed_replication,
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
@@ -292,7 +292,7 @@ def _ha_defects(tagged: _Tagged, manager: Mapping[str, Any], local: str) -> Iter
         yield ClusterDefect(
             key=f"maintenance/{node}",
             text=f"node {node} is still in HA maintenance mode",
-            fix=set_ha_maintenance(node, enabled=False),
+            fix=end_ha_maintenance(node),
             machine=node,
             is_deliberate=True,
         )
@@ -352,7 +352,7 @@ def _replication_defects(tagged: _Tagged, local: str) -> Iterator[ClusterDefect]
                 key=f"replication/{job}",
                 text=f"replication job {job} from {local} to {target} has failed since its last "
                 "sync",
-                fix=run_replication(job),
+                fix=retry_failed_replication(job),
                 machine=local,
                 is_recovering=failures <= RETRIED_SOON,
             )

@@ -11,6 +11,7 @@ from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 SCRIPTED_START_S = 120
 """For how long after a boot a hook or a cron job may still start a guest without autostart."""
 PAUSED_AT_START_S = 60
+_IF_WANTED = "if it should run"
 _STARTERS = ("pve-guests", "libvirtd", "incus")
 _DAEMONS: dict[str, tuple[str, ...]] = {
     "proxmox": ("pve-cluster.service", "pve-guests.service"),
@@ -31,7 +32,7 @@ def compare_stopped(pair: GuestBeforeAfter, hypervisor: HypervisorState) -> None
         comparison.warnings.append(pair.problem(text, fix=commands.start(guest), after="asleep"))
     elif event and _is_deliberate(pair):
         verb = {"absent": "removed", "paused": "paused"}.get(guest.status, "stopped")
-        fix = "" if guest.status == "absent" else commands.start(guest)
+        fix = "" if guest.status == "absent" else commands.start(guest).as_advice(_IF_WANTED)
         text = f"was {verb} on request ({event.text})"
         comparison.warnings.append(pair.problem(text, fix=fix, kind=STOPPED, after=verb))
     elif guest.status == "paused":
@@ -89,8 +90,11 @@ def _compare_not_followed(pair: GuestBeforeAfter) -> None:
     moved = f"has moved to {guest.node or 'another host'}"
     if guest.node and guest.status == "stopped":
         text = f"{moved}, and is stopped there"
-        problem = pair.problem(text, fix=commands.start(guest), after="stopped")
-        (comparison.warnings if _is_deliberate(pair) else comparison.lost).append(problem)
+        if _is_deliberate(pair):
+            fix = commands.start(guest).as_advice(_IF_WANTED)
+            comparison.warnings.append(pair.problem(text, fix=fix, after="stopped"))
+        else:
+            comparison.lost.append(pair.problem(text, fix=commands.start(guest), after="stopped"))
     elif guest.node and guest.status == "unknown":
         comparison.unread.append(pair.problem(f"{moved}, which does not report its status"))
     elif pair.old.has_login:

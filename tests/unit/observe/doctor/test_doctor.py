@@ -114,7 +114,10 @@ class TestProxmox:
                 ConnectivityState.WRONG,
                 "the token has no access to /vms/100",
             )
-            assert token.fix == "pveum acl delete /vms/100 --users bob@pve --roles NoAccess"
+            assert token.fix == (
+                "unless /vms/100 is hidden on purpose: "
+                "pveum acl delete /vms/100 --users bob@pve --roles NoAccess"
+            )
 
     def test_a_token_that_is_refused(self, node: Server, authority: Authority) -> None:
         node.answers.clear()

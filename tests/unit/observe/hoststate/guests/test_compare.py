@@ -46,7 +46,7 @@ STOPS = {
     "no autostart": ({"autostart": False}, "final lost: *| qm set 101 --onboot 1 && qm start 101"),
     "locked": ({"detail": "snapshot"}, "final lost: *qm unlock 101 && qm start 101"),
     "backup": ({"detail": "backup"}, "pending: *"),
-    "stopped": ({"event": STOP}, "warnings: *root@pam) | qm start 101"),
+    "stopped": ({"event": STOP}, "warnings: *root@pam) | if it should run: qm start 101"),
     "stopped before": ({"event": EARLIER_STOP, "autostart": False}, "warnings: *"),
     "stopped before, autostart": ({"event": EARLIER_STOP}, "lost: *no longer runs*"),
     "removed": ({"status": "absent", "event": STOP}, "warnings: *was removed*| "),
