@@ -20,7 +20,7 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import DockerContainer, HostBootFacts, Inventory, MountedFilesystem
+from blackstart.facts import DockerContainer, HostBootFacts, HostState, Inventory, MountedFilesystem
 from blackstart.helpers.boot import (
     commands_run_at_boot,
     container_inputs_from_tmpfs,
@@ -33,6 +33,7 @@ from blackstart.helpers.docker import (
     docker_facts,
     docker_facts_from_view,
     is_managed_by_other_container,
+    is_serving_container,
     is_started_by_unit_or_script,
     matches_compose_project,
     running_permanent_containers,
@@ -151,11 +152,11 @@ def _boot_script_in_project_directory(
     )
 
 
-def _restart_policy_fix(container: DockerContainer) -> Fix:
-    """Return the fix that gives a container a restart policy, which ``--rm`` rules out."""
+def _restart_policy_fix(container: DockerContainer, state: HostState | None) -> Fix:
+    """Return the fix that gives a server a restart policy, which ``--rm`` rules out."""
     if container.removed:
         return Fix.advice(f"run {container.name} with --restart=unless-stopped instead of --rm")
-    if not (container.ports or container.project):
+    if not (container.ports or (state and is_serving_container(container.name, state))):
         return Fix.advice(
             f"give {container.name} the restart policy unless-stopped, but not if it is a job, "
             "which Docker would repeat endlessly"
@@ -169,7 +170,10 @@ def _restart_policy_fix(container: DockerContainer) -> Fix:
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
 def test_containers_start_with_the_engine(
-    host: str, host_boot_facts: BootFactsByHost, inventory: Inventory
+    host: str,
+    host_boot_facts: BootFactsByHost,
+    host_states: Mapping[str, HostState],
+    inventory: Inventory,
 ) -> None:
     """Every running container is started at boot, by its restart policy or by a systemd unit.
 
@@ -213,7 +217,7 @@ def test_containers_start_with_the_engine(
         not wrong,
         f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
-        fix=join_fixes(map(_restart_policy_fix, left)),
+        fix=join_fixes(_restart_policy_fix(item, host_states.get(host)) for item in left),
         touches=declared_compose_projects(inventory, host),
         items=(item.name for item in left),
     )
@@ -353,17 +357,20 @@ def test_no_stopped_container_takes_a_port(
 
     Docker starts a container with ``restart: always`` at boot even if it was stopped by hand, and
     whichever container starts first gets the port.
+
+    Notes: A running container counts only if it starts at boot too.
     """
     boot = HostBootView(host_boot_facts, host)
     docker = docker_facts_from_view(boot)
-    found = running_permanent_containers(docker)
     back = [it for it in docker.containers if (it.state, it.restart_policy) == ("exited", "always")]
     wrong = [
         (old, new, port)
         for old in back
-        for new in found
+        for new in running_permanent_containers(docker)
         for port in old.ports
         if any(_ports_conflict(port, other) for other in new.ports)
+        if new.restart_policy in BOOT_RESTART_POLICIES
+        or is_started_by_unit_or_script(new, boot.facts)
     ]
     boot.expect(
         not wrong,
@@ -372,7 +379,13 @@ def test_no_stopped_container_takes_a_port(
             f"{new.name}"
             for old, new, port in wrong
         ),
-        fix=join_fixes(set_restart_policy(old.name, policy="no") for old, _, _ in wrong),
+        fix=join_fixes(
+            Fix.advice(
+                f"decide whether {old.name} or {new.name} should have port {port}, and remove the "
+                "other one or its restart policy"
+            )
+            for old, new, port in wrong
+        ),
         touches=declared_compose_projects(inventory, host),
         items=(old.name for old, _, _ in wrong),
     )

@@ -25,13 +25,14 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import HostBootFacts, Inventory, LoadedSystemdUnit
+from blackstart.facts import HostBootFacts, HostState, Inventory, LoadedSystemdUnit
 from blackstart.helpers.boot import (
     COMPETING_UNITS_BY_PORT,
     CUSTOM_UNIT_DIRECTORIES,
     ESSENTIAL_UNITS,
     FIREWALL_UNITS,
     LIBVIRT_MODULAR_DAEMONS,
+    MASKED_BY_ACCIDENT,
     REPLACEMENT_UNITS,
     TRUENAS_MIDDLEWARE_UNIT,
     UNITS_STARTED_BY_TRUENAS,
@@ -39,6 +40,7 @@ from blackstart.helpers.boot import (
     config_error_fix,
     create_path_at_boot_fix,
     expect_no_ordering_cycle,
+    find_late_unit_files,
     find_script_with_computed_argument,
     is_created_at_boot,
     is_named_timer,
@@ -236,7 +238,7 @@ def _starts_at_boot(
     return _is_wanted_at_boot(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
 
 
-def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
+def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts, state: HostState | None) -> Fix:
     if unit.load == "not-found":
         return Fix.advice(
             "restore the unit file, or stop the service if it is not needed",
@@ -244,11 +246,13 @@ def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
         )
     if QUADLETS in unit.source:
         return Fix.advice(f"add WantedBy=multi-user.target under [Install] in {unit.source}")
-    return start_at_boot_fix(unit, facts)
+    return start_at_boot_fix(unit, facts, state)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
-def test_what_runs_is_enabled(host: str, host_boot_facts: BootFactsByHost) -> None:
+def test_what_runs_is_enabled(
+    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
+) -> None:
     """Every service and timer that is running now is also started at boot.
 
     It must be enabled or pulled in by an enabled unit, and must not be in an ordering cycle. Docker
@@ -296,10 +300,53 @@ def test_what_runs_is_enabled(host: str, host_boot_facts: BootFactsByHost) -> No
         "running now, but will not start at boot: "
         f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_enabled_units.source),
-        fix=join_fixes(_enable_unit_fix(unit, facts) for unit in (*wrong, *late)),
+        fix=join_fixes(
+            _enable_unit_fix(unit, facts, host_states.get(host)) for unit in (*wrong, *late)
+        ),
         items=(unit.name for unit in (*wrong, *late)),
     )
     expect_no_ordering_cycle(facts, ".service", ".socket", ".timer", ".path")
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_unit_files_are_readable_at_boot(host: str, host_boot_facts: BootFactsByHost) -> None:
+    """The file of every enabled unit is on a file system that is mounted before systemd starts.
+
+    systemd loads its units before it mounts anything, and ignores a link whose target is missing.
+
+    Notes: A unit passes if a boot script starts it. Not checked: drop-ins, and links that lead
+    through other links.
+    """
+    boot = HostBootView(host_boot_facts, host)
+    late = [
+        entry
+        for entry in find_late_unit_files(boot.facts)
+        if not is_unit_started_by_boot_script(boot.boot_commands, boot.units, entry.unit)
+    ]
+    if late and (
+        script := find_script_with_computed_argument(
+            boot.boot_commands, boot.units, "systemctl", "service"
+        )
+    ):
+        text = f"cannot tell whether {script} starts {late[0].unit} at boot"
+        raise Unproven(text, because=unreadable_crontab_cause(script, host))
+    late = omit_accepted_unless_all(late, lambda entry: entry.unit)
+    boot.expect(
+        not late,
+        "; ".join(
+            f"{entry.unit} will not start at boot: its file {entry.file} is on {entry.mount}, "
+            "which is mounted after systemd has loaded its units"
+            for entry in late
+        ),
+        fix=join_fixes(
+            Fix.advice(
+                f"put a copy of {entry.file} in /etc/systemd/system, in place of any link, add "
+                f"RequiresMountsFor={entry.mount}, and reenable the unit"
+            )
+            for entry in late
+        ),
+        items=(entry.unit for entry in late),
+    )
 
 
 def _gets_first_run(service: LoadedSystemdUnit, facts: HostBootFacts) -> bool:
@@ -458,7 +505,7 @@ def test_no_needed_unit_is_masked(
         not wrong,
         f"essential services are masked and will not start at boot: {_format_name_list(wrong)}",
         evidence=facts.unit_file_states.source,
-        fix=unmask_units(*wrong),
+        fix=unmask_units(*wrong).as_advice(MASKED_BY_ACCIDENT),
         items=wrong,
     )
 
@@ -490,6 +537,10 @@ def _condition_fix(unit: str, file: str, setting: str, facts: HostBootFacts) -> 
         needs = facts.missing_service_dependencies.value or ()
         if any(need.kind == "mode" and need.name == path for need in needs):
             return make_executable(path)
+        if users := [need.detail for need in needs if need.kind == "access" and need.name == path]:
+            return Fix.advice(
+                f"let the user {users[0]} read and execute it", f"namei -l {shlex.quote(path)}"
+            )
         return Fix.advice(
             "restore the program, as an executable file", f"ls -lL {shlex.quote(path)}"
         )

@@ -254,7 +254,8 @@ def test_ssh_waits_for_its_address(host: str, host_boot_facts: BootFactsByHost) 
         f"sshd listens only on {', '.join(line.text for line in lines)} but starts before {names} "
         "is up, so ssh may be unreachable after a reboot",
         evidence=(*cite_lines(host, lines), facts.units.source),
-        fix=retry_start(SSH, policy="always", is_daemon=True),  # includes every other policy
+        # The policy always includes every other one.
+        fix=retry_start(SSH, policy="always", is_daemon=not units[SSH].has_side_effects),
     )
 
 

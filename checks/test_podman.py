@@ -12,6 +12,7 @@ import pytest
 from blackstart.checking import BootFactsByHost, HostBootView
 from blackstart.facts import PodmanContainer
 from blackstart.helpers.boot import enable_linger, enable_units
+from blackstart.helpers.docker import STARTS_STOPPED_CONTAINERS
 from blackstart.helpers.findings import Fix, join_fixes
 
 pytestmark = pytest.mark.check
@@ -32,7 +33,7 @@ def _autostart_fixes(container: PodmanContainer) -> Iterator[Fix]:
     if "always" in container.started_again:
         return
     if container.owner == 0:
-        yield enable_units("podman-restart.service")
+        yield enable_units("podman-restart.service").as_advice(STARTS_STOPPED_CONTAINERS)
     else:
         yield Fix.advice(f"user {container.owner} must enable the user unit podman-restart.service")
 

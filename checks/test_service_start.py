@@ -21,6 +21,7 @@ from blackstart.facts import (
 )
 from blackstart.helpers.boot import (
     CUSTOM_UNIT_DIRECTORIES,
+    MASKED_BY_ACCIDENT,
     config_files_changed_since_start,
     make_executable,
     unmask_units,
@@ -160,7 +161,7 @@ def _rejected_unit_fix(item: InvalidSystemdUnit, facts: HostBootFacts) -> str:
     if item.reason == "target":
         return Fix.advice(f"the default target should be {item.unit} (set-default in systemctl(1))")
     if item.reason == "masked":
-        return unmask_units(item.culprit)
+        return unmask_units(item.culprit).as_advice(MASKED_BY_ACCIDENT)
     if item.reason == "missing":
         note = f"restore {item.culprit}, or remove the dependency on it"
         return with_shell_comment(f"systemctl cat {quote_units(item.unit)}", note)

@@ -15,12 +15,16 @@ from blackstart.model.repairs.fstab import add_nofail, correct_option, is_editab
 _REMOTE_FS = "remote-fs.target"
 _DATA_DIRECTORIES = ("/mnt/", "/media/", "/srv/")
 _SCHEDULERS = ("cron.service", "crond.service", "atd.service")
+_TRIGGERS = (".timer", ".path", ".socket")
 
 
 def invalid_mount_option_fix(line: FstabLine, option: str, facts: HostBootFacts) -> str:
     """Return the fix that corrects a misspelled mount option, or else opens its line."""
     if intended := fstab.misspelled_mount_options(line).get(option):
-        return correct_option(line, option, intended, value_of(facts.fstab))
+        mount = fstab.visible_mount_at(facts.mounted.value or (), line.path)
+        is_in_effect = mount is not None and intended in ("defaults", *mount.options)
+        entries = value_of(facts.fstab)
+        return correct_option(line, option, intended, entries, is_in_effect=is_in_effect)
     return edit_file_command(line, "correct or remove the option", then=DAEMON_RELOAD_COMMAND)
 
 
@@ -31,7 +35,7 @@ def required_network_mount_fix(lines: Sequence[FstabLine], facts: HostBootFacts)
     """
     try:
         is_unused = bool(lines) and all(_is_unused_share(line, facts) for line in lines)
-        is_safe = is_unused and not _has_service_after_network_mounts(facts)
+        is_safe = is_unused and not _may_rely_on_remote_fs(facts)
     except Unproven:
         is_safe = False
     if not is_safe:
@@ -58,17 +62,23 @@ def _is_unused_share(line: FstabLine, facts: HostBootFacts) -> bool:
     )
 
 
-def _has_service_after_network_mounts(facts: HostBootFacts) -> bool:
-    """Return whether a service or container may rely on the boot's wait for network mounts."""
+def _may_rely_on_remote_fs(facts: HostBootFacts) -> bool:
+    """Return whether any unit or container may rely on the boot's wait for network mounts.
+
+    A unit counts even if it is idle, because a timer, a path or another unit may start it.
+    """
     if value_of(facts.podman) or any(unit.lingers for unit in value_of(facts.user_units)):
         return True
     units = value_of(facts.units)
+    dependents = {unit.name for unit in units if _REMOTE_FS in unit.after}
     for unit in units:
-        is_generic = unit.name.startswith("systemd-") or unit.name in _SCHEDULERS
-        is_used = unit.wanted_by or unit.active == "active"
-        if is_generic or not is_used or not unit.name.endswith(".service"):
-            continue
-        is_custom = unit.file.startswith(CUSTOM_UNIT_DIRECTORIES)
-        if _REMOTE_FS in (units_ordered_before(units, unit.name) if is_custom else unit.after):
+        if unit.name == _REMOTE_FS:
+            dependents.update(unit.before, unit.wanted_by)
+        elif unit.file.startswith(CUSTOM_UNIT_DIRECTORIES) and (
+            unit.name.endswith(_TRIGGERS) or _REMOTE_FS in units_ordered_before(units, unit.name)
+        ):
             return True
-    return False
+    return any(
+        not (name.startswith("systemd-") or name.endswith(".target") or name in _SCHEDULERS)
+        for name in dependents
+    )

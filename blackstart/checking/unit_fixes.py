@@ -3,27 +3,45 @@
 from __future__ import annotations
 
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.units import LoadedSystemdUnit
-from blackstart.model.repairs.units import add_to_boot, console_advice, enable_units, is_ordinary
+from blackstart.model.hosts.units import LoadedSystemdUnit, units_ordered_before
+from blackstart.model.repairs.units import (
+    RUNS_AT_EVERY_BOOT,
+    console_advice,
+    cycle_advice,
+    enable_units,
+    install_section_advice,
+    is_ordinary,
+)
 from blackstart.model.results.fixes import Fix
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.service_fixes import is_server
 
 _ENABLED_BY_INSTALL_SECTION = ("disabled", "generated")
+_PACKAGE_DIRECTORIES = ("/usr/lib/systemd/", "/lib/systemd/")
+_MULTI_USER = "multi-user.target"
 
 
-def start_at_boot_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
-    """Return the fix that enables a unit, or advice for a job or for the host's setup."""
+def start_at_boot_fix(
+    unit: LoadedSystemdUnit, facts: HostBootFacts, state: HostState | None = None
+) -> Fix:
+    """Return the fix that enables a unit, or advice for a possible job or for the host's setup.
+
+    A unit that no package provides may be a job, unless the host's ``state`` shows that it serves.
+    """
     if unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
         return Fix.advice(f"copy {unit.file} to /etc/systemd/system, and enable the unit there")
     if not _is_ordinary_unit(unit, facts):
         return console_advice("enable", unit.name)
-    if unit.enabled in _ENABLED_BY_INSTALL_SECTION:
-        return enable_units(unit.name)
-    if unit.sub == "exited":
-        return Fix.advice(
-            f"if {unit.name} is safe to repeat at every boot, give it WantedBy=multi-user.target "
-            "and enable it; otherwise stop it"
-        )
-    return add_to_boot(unit.name)
+    if unit.enabled not in _ENABLED_BY_INSTALL_SECTION:
+        return install_section_advice(unit.name)
+    # systemd omits the target's wait for a unit only if that is ordered directly after it.
+    predecessors = units_ordered_before(facts.units.value or (), unit.name)
+    if _MULTI_USER in predecessors and _MULTI_USER not in unit.after:
+        return cycle_advice(unit.name)
+    fix = enable_units(unit.name)
+    if unit.file.startswith(_PACKAGE_DIRECTORIES) or (state and is_server(unit.name, state)):
+        return fix
+    return fix.as_advice(RUNS_AT_EVERY_BOOT)
 
 
 def _is_ordinary_unit(unit: LoadedSystemdUnit, facts: HostBootFacts) -> bool:

@@ -9,6 +9,7 @@ from blackstart.checking.directory_users import services_using_path_at_boot
 from blackstart.checking.graph import require_graph_parts_known
 from blackstart.checking.ordering import MOUNT_UNIT_SUFFIXES, expect_no_ordering_cycle
 from blackstart.checking.runtime_changes import expect_no_lost_changes, state_of
+from blackstart.checking.unit_files import find_late_unit_files
 from blackstart.checking.unit_fixes import start_at_boot_fix
 from blackstart.checking.volatile import (
     VOLATILE_DIRECTORIES,
@@ -55,7 +56,12 @@ from blackstart.model.hosts.units import (
 from blackstart.model.repairs.drop_ins import start_timer_at_boot
 from blackstart.model.repairs.journal import persist_journal
 from blackstart.model.repairs.permissions import make_executable
-from blackstart.model.repairs.units import enable_linger, enable_units, unmask_units
+from blackstart.model.repairs.units import (
+    MASKED_BY_ACCIDENT,
+    enable_linger,
+    enable_units,
+    unmask_units,
+)
 from blackstart.predict.graph.cycles import BootDependencyCycle, find_boot_dependency_cycles
 from blackstart.predict.graph.failures import shared_failure_domains
 
@@ -67,6 +73,7 @@ __all__ = [
     "IFUPDOWN_UNIT",
     "IFUPDOWN_WAIT_ONLINE_UNIT",
     "LIBVIRT_MODULAR_DAEMONS",
+    "MASKED_BY_ACCIDENT",
     "MOUNT_UNIT_SUFFIXES",
     "NETWORKD_UNIT",
     "NETWORK_MANAGER_UNIT",
@@ -95,6 +102,7 @@ __all__ = [
     "expect_no_ordering_cycle",
     "find_boot_dependency_cycles",
     "find_boot_script_running",
+    "find_late_unit_files",
     "find_script_with_computed_argument",
     "has_missed_target_at_boot",
     "has_started_around_target_time",

@@ -19,10 +19,12 @@ from blackstart.checking.docker import (
     running_permanent_containers,
     units_starting_container,
 )
-from blackstart.model.repairs.containers import set_restart_policy
+from blackstart.model.repairs.containers import STARTS_STOPPED_CONTAINERS, set_restart_policy
+from blackstart.observe.hoststate.service_fixes import is_serving_container
 
 __all__ = [
     "BOOT_RESTART_POLICIES",
+    "STARTS_STOPPED_CONTAINERS",
     "compose_up_command",
     "container_config_fix",
     "containers_with_restart_policy",
@@ -35,6 +37,7 @@ __all__ = [
     "find_dynamic_address_uses",
     "is_awaited_by_docker",
     "is_managed_by_other_container",
+    "is_serving_container",
     "is_started_by_unit_or_script",
     "matches_compose_project",
     "mounts_not_awaited_by_docker",

@@ -8,6 +8,13 @@ from collections.abc import Iterable, Mapping
 
 _REPEATED = ("Exec", "EnvironmentFiles", "Listen", "Paths", "Timers")
 """The beginnings of the properties that systemctl prints once for each of their values."""
+_HANDLERS = ("OnFailure", "OnSuccess")
+_ACTIONS = ("StartLimitAction", "FailureAction", "SuccessAction")
+_COUPLINGS = (
+    *("RequiredBy", "BoundBy", "ConsistsOf", "PropagatesStopTo"),
+    *("Conflicts", "ConflictedBy"),
+)
+SIDE_EFFECT_PROPERTIES = (*_HANDLERS, *_ACTIONS, *_COUPLINGS)
 
 
 def show_arguments(properties: Iterable[str], units: Iterable[str]) -> tuple[str, ...]:
@@ -63,6 +70,24 @@ def relative_timer_interval(properties: Mapping[str, str]) -> str:
     if has_event or properties.get("TimersCalendar") or not triggers:
         return ""
     return str(triggers[0][1]) if all(name.startswith("OnUnit") for name, _ in triggers) else ""
+
+
+def has_restart_side_effects(properties: Mapping[str, str]) -> bool:
+    """Return whether a failure or restart of a service affects the host or another unit.
+
+    ``properties`` must include the ``SIDE_EFFECT_PROPERTIES``. Targets only order a boot.
+
+    >>> has_restart_side_effects({"OnFailure": "alert@web.service"})
+    True
+    >>> has_restart_side_effects({"Conflicts": "shutdown.target", "FailureAction": "none"})
+    False
+    """
+    related = listed_units(properties, *_COUPLINGS)
+    return (
+        bool(listed_units(properties, *_HANDLERS))
+        or any(properties.get(name, "none") != "none" for name in _ACTIONS)
+        or any(not name.endswith(".target") for name in related)
+    )
 
 
 def quote_units(*units: str) -> str:

@@ -7,7 +7,11 @@ from pathlib import Path
 from typing import TypeVar
 
 from blackstart.errors import UsageError
-from blackstart.model.repairs.stored import migrate_fixes
+from blackstart.model.repairs.stored import (
+    may_have_retired_fixes,
+    migrate_fixes,
+    without_retired_fixes,
+)
 from blackstart.model.values.observed import Record
 
 R = TypeVar("R", bound=Record)
@@ -28,7 +32,8 @@ def load_record(
 
     The default of the record's ``format`` field is the latest format that this version reads; a
     record without that field has format 1. ``remedy`` ends the message about a damaged file.
-    Formats before ``proven_fixes_since`` are read without their withdrawn commands.
+    Formats before ``proven_fixes_since`` are read without their untested commands, and later ones
+    without the kinds of fix that were removed.
     """
     field = kind.model_fields.get("format")
     try:
@@ -41,6 +46,8 @@ def load_record(
             )
         if stored_format < proven_fixes_since:
             content = json.dumps(migrate_fixes(document)).encode()
+        elif may_have_retired_fixes(content):
+            content = json.dumps(without_retired_fixes(document)).encode()
         return kind.model_validate_json(content)
     except (FileNotFoundError, NotADirectoryError):
         return None

@@ -21,6 +21,7 @@ from rich.console import Console
 
 from blackstart.model.hosts.races import CHANGE_RACES, RACES
 from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
+from blackstart.model.repairs.catalogue import assumptions_and_undo
 from blackstart.model.results.applicability import DECLARED
 from blackstart.model.results.boot_tests import BootTestStatus
 from blackstart.model.results.cause import FindingRootCause
@@ -173,8 +174,7 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     yield "check", finding["claim"]
     for key in ("problem", "fix", "incident", "not_applicable"):
         if key == "fix" and finding.get(key):
-            fix = load_fix(finding)
-            yield label_of(fix), for_pasting(fix)
+            yield from _explain_fix(load_fix(finding))
         elif finding.get(key):
             yield key.replace("not_applicable", "n/a"), finding[key]
     yield from (("note", it) for it in finding.get("notes", ()))
@@ -184,8 +184,7 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
         cause = finding["because"]
         yield "cause", cause["problem"]
         if cause["fix"] and not finding.get("fix"):
-            fix = load_fix(cause)
-            yield label_of(fix), for_pasting(fix)
+            yield from _explain_fix(load_fix(cause))
     for item in finding["evidence"]:
         yield "evidence", item
     yield "impact", f"{_IMPACTS.get(finding['breaks'], finding['breaks'])} ({finding['severity']})"
@@ -197,6 +196,11 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
             finding["check"], finding["target"], finding.get("items", ())
         ):
             yield "accept:", entry
+
+
+def _explain_fix(fix: str) -> Iterator[tuple[str, str]]:
+    yield label_of(fix), for_pasting(fix)
+    yield from assumptions_and_undo(fix)
 
 
 def _should_offer_acceptance(finding: Mapping[str, Any]) -> bool:

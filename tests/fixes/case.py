@@ -33,22 +33,26 @@ class Case:
     Attributes:
         kinds: Exactly the kinds of the printed fix.
         advice: Instead of ``kinds``: text in a suggestion that must not be labelled ``fix:``.
+        condition: With ``kinds``: the words before the commands, which make the line advice.
         setup: Makes the host healthy. A reboot follows.
         breaks: Runs before ``verify --before``, so it should leave the running service intact.
         breaks_later: Runs after ``verify --before`` has stored the healthy state.
         request: Runs on the client. It must fail after a loss, and succeed in the end.
         manual_repair: Follows the advice. Without it, the finding may remain.
+        absent: A finding that would be a second report of the same cause, or a false alarm.
     """
 
     name: str
     finding: Check | Loss
     kinds: Sequence[FixKind] = ()
     advice: str = ""
+    condition: str = ""
     setup: str = ""
     breaks: str = ""
     breaks_later: str = ""
     request: str = ""
     manual_repair: str = ""
+    absent: Check | Loss | None = None
 
     def __post_init__(self) -> None:
         if not (self.advice or self.request):

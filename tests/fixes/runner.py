@@ -96,6 +96,8 @@ class GroupRunner:
     def _repair(self, cases: Sequence[Case], findings: Sequence[PrintedFinding]) -> None:
         for case in cases:
             matches = [finding for finding in findings if finding.matches(case.finding)]
+            if extra := [other for other in findings if case.absent and other.matches(case.absent)]:
+                self._report(case.name, "there is an unexpected finding", *extra)
             if not matches:
                 self._report(case.name, f"no finding matches {case.finding}", *findings)
             elif case.advice:
@@ -113,14 +115,19 @@ class GroupRunner:
             self._repaired.append(case)
 
     def _apply_fix(self, case: Case, findings: Sequence[PrintedFinding]) -> None:
-        fixes = {finding.suggestion: finding for finding in findings if finding.label == "fix"}
+        label, preface = ("inspect", f"{case.condition}: ") if case.condition else ("fix", "")
+        fixes = {
+            finding.suggestion: finding
+            for finding in findings
+            if finding.label == label and finding.suggestion.startswith(preface)
+        }
         if len(fixes) != 1:
             self._report(case.name, f"expected one fix, got {len(fixes)}", *findings)
             return
         (finding,) = fixes.values()
         if finding.kinds != {kind.name for kind in case.kinds}:
             self._report(case.name, f"the fix has the kinds {sorted(finding.kinds)}", finding)
-        self.paste_twice(case, finding.suggestion)
+        self.paste_twice(case, finding.suggestion.removeprefix(preface))
         self._repaired.append(case)
 
     def paste_twice(self, case: Case, line: str) -> None:

@@ -48,8 +48,8 @@ from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
 from blackstart.runtime.redaction import mask, without_secrets
 
-FORMAT = 5
-"""Formats 1 to 4 lack some fields of the states, which all have defaults."""
+FORMAT = 6
+"""Formats 1 to 5 lack some fields of the states, which all have defaults."""
 FILE = "host-states.json"
 T = TypeVar("T")
 

@@ -604,3 +604,5 @@ class HostBootFacts(Record):
     """The writable disks of this host's guests with ``cache=unsafe``."""
     mounts_without_barriers: Observed[tuple[UnsafeStorageSetting, ...]] = _NOT_RECORDED
     """The writable mounts without write barriers."""
+    linked_unit_files: Observed[dict[str, str]] = _NOT_RECORDED
+    """The target of each unit file in /etc/systemd/system that is a symbolic link, by unit."""

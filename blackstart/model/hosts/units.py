@@ -133,6 +133,7 @@ class LoadedSystemdUnit(Record):
         triggered_by: The sockets, timers and paths that start it on demand.
         bus_name: The name under which D-Bus starts it on demand (systemd.service(5)).
         after: The units that it waits for if they start with it.
+        before: For a target, the units that wait for it, even idle ones.
         required_by: Those units of ``wanted_by`` that do not start without it.
         since_s: When it became active, in seconds after the kernel started; 0 if unknown.
         retries: Whether systemd restarts it after a failure until it succeeds.
@@ -140,6 +141,7 @@ class LoadedSystemdUnit(Record):
         interval: The period of a timer that counts only from the last run of its service.
         triggers: The units that a socket, timer or path starts.
         follows: The units whose success starts it (``OnSuccess=``).
+        has_side_effects: Whether its failure or restart affects another unit or the host.
     """
 
     name: str
@@ -162,6 +164,8 @@ class LoadedSystemdUnit(Record):
     interval: str = ""
     triggers: tuple[str, ...] = ()
     follows: tuple[str, ...] = ()
+    has_side_effects: bool = False
+    before: tuple[str, ...] = ()
 
 
 def expand_unit_specifiers(text: str, unit: str) -> str:

@@ -1,4 +1,4 @@
-"""Fixes that start and stop containers, and set their restart policies."""
+"""Fixes that start containers, and set their restart policies."""
 
 from __future__ import annotations
 
@@ -7,12 +7,27 @@ from shlex import join
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect
 
-CONTROL_CONTAINER = FixKind("control-container", Proof.EXEMPT, FixEffect.TEMPORARY)
-RESTART_POLICY = FixKind("restart-policy", Proof.EXEMPT)
+CONTROL_CONTAINER = FixKind(
+    "control-container",
+    Proof.EXEMPT,
+    FixEffect.TEMPORARY,
+    assumes="The container should run now, and its volumes hold its current data.",
+    undo="Stop the container, unless it was running. That does not revert what it has written.",
+    starts=True,
+)
+RESTART_POLICY = FixKind(
+    "restart-policy",
+    Proof.EXEMPT,
+    assumes="The container should always run, and no script or supervisor starts and stops it.",
+    undo="Run `docker update --restart POLICY NAME` with the former policy; the default is `no`.",
+    starts=True,
+)
+STARTS_STOPPED_CONTAINERS = "if every container with the policy always should start at boot"
+"""The condition for enabling podman-restart.service, which also starts stopped containers."""
 
 
 def control_containers(verb: str, *names: str, engine: str = "docker") -> Fix:
-    """Return the fix that applies ``start``, ``restart``, ``unpause`` or ``stop`` to containers."""
+    """Return the fix that applies ``start``, ``restart`` or ``unpause`` to containers."""
     return CONTROL_CONTAINER.fix(join([engine, verb, *names]))
 
 

@@ -10,10 +10,33 @@ from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.repairs.units import is_needed_for_login, is_ordinary, restart_units
 from blackstart.model.results.fixes import DAEMON_RELOAD_COMMAND, Fix, chain
 
-RETRY_START = FixKind("retry-start", Proof.CASE)
-START_AFTER = FixKind("start-after", Proof.CASE)
-FREE_BIND = FixKind("free-bind", Proof.CASE)
-FIRST_TRIGGER = FixKind("first-trigger", Proof.CASE)
+_DELETE_DROP_IN = "Delete the new files in /etc/systemd/system, and run `systemctl daemon-reload`."
+RETRY_START = FixKind(
+    "retry-start",
+    Proof.CASE,
+    assumes="The service is safe to start again and again, and no monitor relies on its failed "
+    "state, which it will never reach.",
+    undo=_DELETE_DROP_IN,
+)
+START_AFTER = FixKind(
+    "start-after",
+    Proof.CASE,
+    assumes="The service may wait for the other unit at each boot, and may start that unit.",
+    undo=_DELETE_DROP_IN,
+)
+FREE_BIND = FixKind(
+    "free-bind",
+    Proof.CASE,
+    assumes="The socket should listen even while the host does not have its address.",
+    undo=_DELETE_DROP_IN,
+)
+FIRST_TRIGGER = FixKind(
+    "first-trigger",
+    Proof.CASE,
+    assumes="The job should repeat after every boot, without anyone starting its first run.",
+    undo=_DELETE_DROP_IN,
+    starts=True,
+)
 
 
 def drop_in_path(kind: FixKind, unit: str, *lines: str) -> str:
@@ -44,13 +67,14 @@ def retry_start(service: str, *, policy: str = "", is_daemon: bool = False) -> F
     Args:
         service: The unit's name.
         policy: Its current ``Restart=``. If that is unknown, the result is advice.
-        is_daemon: Whether it is known to keep running. A job would repeat its work.
+        is_daemon: Whether it is known to keep running, and nothing reacts to its start or its
+            failure. A job would repeat its work.
     """
     if policy and is_daemon and is_ordinary(service):
         return add_drop_in(RETRY_START, service, *retry_settings(service, policy))
     return Fix.advice(
-        f"if {service} is safe to repeat, give it Restart=on-failure, RestartSec=10 and "
-        "StartLimitIntervalSec=0 in a drop-in"
+        f"if {service} is safe to repeat, and nothing relies on its failure, give it "
+        "Restart=on-failure, RestartSec=10 and StartLimitIntervalSec=0 in a drop-in"
     )
 
 

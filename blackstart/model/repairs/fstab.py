@@ -11,17 +11,29 @@ from collections.abc import Iterable, Sequence
 from shlex import join
 
 from blackstart.model.hosts.boot import FstabLine
-from blackstart.model.repairs.files import backup_command
+from blackstart.model.repairs.files import BACKUP_DIRECTORY, backup_command
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import DAEMON_RELOAD_COMMAND, Fix
 
-FSTAB_TYPO = FixKind("fstab-typo", Proof.CASE)
-FSTAB_NOFAIL = FixKind("fstab-nofail", Proof.CASE)
+_RESTORE_COPY = (
+    f"Compare /etc/fstab with its copies in {BACKUP_DIRECTORY}/etc, restore the entry's options, "
+    "and run `systemctl daemon-reload`."
+)
+FSTAB_TYPO = FixKind(
+    "fstab-typo",
+    Proof.CASE,
+    assumes="The misspelled word stands for the option that the mount has now.",
+    undo=_RESTORE_COPY,
+)
+FSTAB_NOFAIL = FixKind(
+    "fstab-nofail",
+    Proof.CASE,
+    assumes="No program, login or other host expects the share to be mounted when a boot ends.",
+    undo=_RESTORE_COPY,
+)
 
 _PLAIN_FIELD = re.compile(r"[\w./-]+", re.ASCII)
 _BEFORE_OPTION = r"^(\s*(\S+\s+){3}(\S*,)?)"
-_RESTRICTING_OPTIONS = ("noauto", "noexec")
-"""Options that would stop services if the typing error was meant to be another word."""
 
 
 def is_editable(entry: FstabLine, fstab: Iterable[FstabLine]) -> bool:
@@ -41,10 +53,15 @@ def _edit(kind: FixKind, file: str, scripts: Iterable[str]) -> Fix:
     return kind.fix(backup_command(file), sed, DAEMON_RELOAD_COMMAND)
 
 
-def correct_option(entry: FstabLine, typo: str, option: str, fstab: Iterable[FstabLine]) -> Fix:
-    """Return the fix that replaces a misspelled option, or advice if the entry is unusual."""
+def correct_option(
+    entry: FstabLine, typo: str, option: str, fstab: Iterable[FstabLine], *, is_in_effect: bool
+) -> Fix:
+    """Return the fix that replaces a misspelled option, or advice if the entry is unusual.
+
+    Unless the mount was seen with that option (``is_in_effect``), the correction is a guess.
+    """
     is_word = re.fullmatch(r"[\w-]+", typo, re.ASCII) is not None
-    if not (is_word and is_editable(entry, fstab)) or option in _RESTRICTING_OPTIONS:
+    if not (is_in_effect and is_word and is_editable(entry, fstab)):
         return Fix.advice(f"the option {typo!r} in {entry.where} should probably be {option}")
     script = rf"{_sed_address(entry)}s/{_BEFORE_OPTION}{typo}(,|\s|$)/\1{option}\4/"
     return _edit(FSTAB_TYPO, entry.file, [script])

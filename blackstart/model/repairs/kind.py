@@ -7,6 +7,9 @@ from enum import StrEnum
 
 from blackstart.model.results.fixes import Fix, FixCommand, FixData, FixEffect
 
+NOT_TEMPORARY = "if that setting was meant to last"
+"""The condition of a command that saves a setting, which may have been made only for a while."""
+
 
 class Proof(StrEnum):
     """Why a kind of change may be printed."""

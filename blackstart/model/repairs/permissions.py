@@ -7,7 +7,13 @@ from shlex import quote
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix
 
-MAKE_EXECUTABLE = FixKind("make-executable", Proof.CASE)
+MAKE_EXECUTABLE = FixKind(
+    "make-executable",
+    Proof.CASE,
+    assumes="The program has lost its execute permission by accident, and is complete.",
+    undo="Run `chmod a-x` on the file.",
+    starts=True,
+)
 
 
 def make_executable(path: str) -> Fix:

@@ -1,4 +1,8 @@
-"""Withdraw the untested commands from the fixes that versions up to 0.6.0 stored as text."""
+"""Withdraw unsafe commands from stored fixes.
+
+Versions up to 0.6.0 stored untested commands as text. Version 0.7.0 stored tested ones with their
+data, of which some guessed what the owner meant.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +10,20 @@ import re
 from typing import Any
 
 from blackstart.model.repairs.units import is_ordinary
-from blackstart.model.results.fix_record import FIX_DATA
+from blackstart.model.results.fix_record import FIX_DATA, dump_fix_data
 from blackstart.model.results.fix_text import changing_commands
-from blackstart.model.results.fixes import INSPECT, split_fix
+from blackstart.model.results.fixes import INSPECT, Fix, split_fix
 
 WITHDRAWN = "an earlier version suggested an untested command here, which was withdrawn"
+RETIRED = "an earlier version suggested a command here that can do harm; run verify again"
 
+_RETIRED_COMMAND = re.compile(
+    r"systemctl( --user)? (add-wants|disable) |docker update --restart no |firewall-cmd --permanent"
+)
 _HARMLESS = re.compile(
-    r"systemctl( --user)? (enable|start|restart|unmask|add-wants|reset-failed|daemon-reload|edit)\b"
-    r"|(docker|podman) (start|restart|update --restart)|loginctl enable-linger |apt(-get)? update"
+    r"systemctl( --user)? (enable|start|restart|unmask|reset-failed|daemon-reload|edit)\b"
+    r"|(docker|podman) (start|restart|update --restart (?!no ))"
+    r"|loginctl enable-linger |apt(-get)? update"
     r"|(qm|pct|incus|virsh( -c \S+)?) (start|resume|autostart) |(qm|pct) set \d+ --onboot 1$"
     r"|incus config set .* boot\.autostart=true$|.*kubectl .*uncordon "
 )
@@ -60,6 +69,26 @@ def migrate_fixes(document: Any, key: str = "") -> Any:
         fields["problem"], fix = split_fix(fields["problem"])
         fields["fix"] = fields.get("fix") or fix
     return fields
+
+
+def may_have_retired_fixes(content: bytes) -> bool:
+    """Return whether a stored file needs ``without_retired_fixes``, without walking its JSON."""
+    return _RETIRED_COMMAND.search(content.decode(errors="replace")) is not None
+
+
+def without_retired_fixes(document: Any) -> Any:
+    """Return stored JSON without the fixes whose kinds were removed. Users' checks keep theirs."""
+    if isinstance(document, list):
+        return [without_retired_fixes(element) for element in document]
+    if not isinstance(document, dict) or _is_of_custom_check(document):
+        return document
+    fields = {name: without_retired_fixes(value) for name, value in document.items()}
+    has_kinds = bool(fields.get(FIX_DATA, {}).get("kinds"))
+    if not (has_kinds and _RETIRED_COMMAND.search(fields["fix"])):
+        return fields
+    advice = Fix.advice(RETIRED)
+    derived = {"fix_label": INSPECT, "fix_kinds": []} if "fix_label" in fields else {}
+    return fields | {"fix": str(advice)} | dump_fix_data(advice) | derived
 
 
 def _replace_if_withdrawn(match: re.Match[str]) -> str:

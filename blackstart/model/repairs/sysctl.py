@@ -3,11 +3,24 @@
 from __future__ import annotations
 
 from blackstart.model.repairs.files import create_file_commands, unique_name
-from blackstart.model.repairs.kind import FixKind, Proof
-from blackstart.model.results.fixes import Fix
+from blackstart.model.repairs.kind import NOT_TEMPORARY, FixKind, Proof
+from blackstart.model.results.fixes import Fix, FixEffect
 
-NONLOCAL_BIND = FixKind("nonlocal-bind", Proof.CASE)
-IP_FORWARD = FixKind("ip-forward", Proof.CASE)
+_DELETE_FILE = "Delete the new file in /etc/sysctl.d, and set the parameter to 0 with `sysctl -w`."
+NONLOCAL_BIND = FixKind(
+    "nonlocal-bind",
+    Proof.CASE,
+    assumes="No program on the host relies on failing to bind to an address that the host lacks, "
+    "as the standby of a failover pair may.",
+    undo=_DELETE_FILE,
+)
+IP_FORWARD = FixKind(
+    "ip-forward",
+    Proof.CASE,
+    FixEffect.ADVICE,
+    assumes="The host should always route between its networks, and its firewall limits that.",
+    undo=_DELETE_FILE,
+)
 
 
 def _set_sysctl(kind: FixKind, setting: str) -> Fix:
@@ -22,7 +35,7 @@ def allow_nonlocal_bind(version: int = 4) -> Fix:
 
 
 def persist_sysctl_fix(name: str, value: str, *, loses_filter: bool = False) -> Fix:
-    """Return the fix for IPv4 forwarding or nonlocal binds, and advice for any other sysctl.
+    """Return advice that saves a sysctl, with a command for IPv4 forwarding or nonlocal binds.
 
     ``loses_filter`` says that a boot may also lose firewall rules for forwarded packets.
     """
@@ -38,4 +51,5 @@ def persist_sysctl_fix(name: str, value: str, *, loses_filter: bool = False) -> 
         ("net.ipv4.ip_nonlocal_bind", "1"): allow_nonlocal_bind(4),
         ("net.ipv6.ip_nonlocal_bind", "1"): allow_nonlocal_bind(6),
     }
-    return fixes.get((dotted, value), Fix.advice(advice))
+    fix = fixes.get((dotted, value))
+    return fix.as_advice(NOT_TEMPORARY) if fix else Fix.advice(advice)

@@ -11,10 +11,31 @@ from blackstart.linux.systemd import quote_units
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect, join_fixes
 
-CONTROL_SERVICE = FixKind("control-service", Proof.EXEMPT, FixEffect.TEMPORARY)
-ENABLE_SERVICE = FixKind("enable-service", Proof.EXEMPT)
-DISABLE_SERVICE = FixKind("disable-service", Proof.EXEMPT)
-ENABLE_LINGER = FixKind("enable-linger", Proof.EXEMPT)
+CONTROL_SERVICE = FixKind(
+    "control-service",
+    Proof.EXEMPT,
+    FixEffect.TEMPORARY,
+    assumes="The unit should run now, and its data is in place.",
+    undo="Stop the unit, unless it was running. That does not revert what it has written.",
+    starts=True,
+)
+ENABLE_SERVICE = FixKind(
+    "enable-service",
+    Proof.EXEMPT,
+    assumes="The unit should start at every boot, and was not turned off on purpose.",
+    undo="Disable the unit, or mask it again if it was masked. Stop it if the fix has started it.",
+    starts=True,
+)
+ENABLE_LINGER = FixKind(
+    "enable-linger",
+    Proof.EXEMPT,
+    assumes="All enabled units of that user should run from the boot on, without a login.",
+    undo="Run `loginctl disable-linger` for that user.",
+    starts=True,
+)
+RUNS_AT_EVERY_BOOT = "if it is meant to run at every boot"
+"""The condition of a command for something that was not seen to serve, and so may be a job."""
+MASKED_BY_ACCIDENT = "unless it was masked on purpose"
 
 _INFRASTRUCTURE = re.compile(
     r".*\.(mount|automount|swap)$"
@@ -65,7 +86,7 @@ def console_advice(action: str, *units: str) -> Fix:
 def _systemctl(kind: FixKind, verb: str, units: tuple[str, ...]) -> Fix:
     """Return a ``systemctl`` call for the ordinary units, and advice for the others."""
     action = verb.partition(" ")[0]
-    can_stop = action in ("disable", "restart")
+    can_stop = action == "restart"
     risky = [
         unit for unit in units if not is_ordinary(unit) or (can_stop and is_needed_for_login(unit))
     ]
@@ -92,21 +113,27 @@ def enable_units(*units: str, now: bool = False) -> Fix:
     return _systemctl(ENABLE_SERVICE, "enable --now" if now else "enable", units)
 
 
-def add_to_boot(unit: str, target: str = "multi-user.target") -> Fix:
-    """Return the fix that makes a unit without an [Install] section start at boot."""
-    if not is_ordinary(unit):
-        return console_advice(f"add WantedBy={target} and enable", unit)
-    return ENABLE_SERVICE.fix(f"systemctl add-wants {target} {quote_units(unit)}")
+def install_section_advice(unit: str, target: str = "multi-user.target") -> Fix:
+    """Return the advice for a unit without an [Install] section, which may be a one-off job."""
+    return Fix.advice(
+        f"if {unit} is meant to run at every boot, give it an [Install] section with "
+        f"WantedBy={target} and enable it; a one-off job needs no change",
+        f"systemctl cat {quote_units(unit)}",
+    )
+
+
+def cycle_advice(unit: str) -> Fix:
+    """Return the advice for a unit that would be in an ordering cycle once it is enabled."""
+    return Fix.advice(
+        f"{unit} waits for the end of the boot, so WantedBy=multi-user.target would create an "
+        "ordering cycle; correct its After= before you enable it",
+        f"systemctl cat {quote_units(unit)}",
+    )
 
 
 def unmask_units(*units: str) -> Fix:
-    """Return the fix that unmasks units."""
+    """Return the command that unmasks units. Give it a condition unless they were seen enabled."""
     return _systemctl(ENABLE_SERVICE, "unmask", units)
-
-
-def disable_units(*units: str, now: bool = False) -> Fix:
-    """Return the fix that keeps units from starting at boot."""
-    return _systemctl(DISABLE_SERVICE, "disable --now" if now else "disable", units)
 
 
 def enable_linger(user: str) -> Fix:

@@ -144,7 +144,10 @@ class Fix(str):
 
     def with_sudo(self) -> Fix:
         """Return the fix for a login other than root."""
-        return self._with(commands=tuple(command.with_sudo() for command in self.data.commands))
+        commands = tuple(command.with_sudo() for command in self.data.commands)
+        # Joining fixes moves each command that has a preface into the note.
+        note = fix_text.add_sudo(self.data.note) if self.data.kinds else self.data.note
+        return self._with(commands=commands, note=note)
 
     def wrapped(self, wrapper: Callable[[str], str]) -> Fix:
         """Pass the command line to another command of root, such as ``runuser`` or ``pct exec``."""

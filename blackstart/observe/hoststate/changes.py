@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from itertools import starmap
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import Field
 
+from blackstart.model.repairs.catalogue import kinds_of
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fix_record import RecordWithFix
-from blackstart.model.results.fixes import Fix, append_fix
+from blackstart.model.results.fixes import Fix, append_fix, is_repair
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_first, join_with_and
 
@@ -25,6 +26,13 @@ STOPPED = "stopped"
 """The kind of a warning about something that its owner has stopped; the fix starts it."""
 
 
+class LostNeed(NamedTuple):
+    """A lost mount, volume or service that another item needs, and the text of that loss."""
+
+    name: str
+    text: str
+
+
 class StateRegression(RecordWithFix):
     """Something that worked before and does not now, or that could not be compared.
 
@@ -35,6 +43,7 @@ class StateRegression(RecordWithFix):
         owner: The unit, or ``container KEY``, that it belongs to and whose log may explain it.
         program: The program that it is about, among the processes of that owner.
         needs: Other units, containers or ports whose loss would explain it.
+        lost_needs: What it needs, and must not be started without.
         explains: Patterns of the problems that follow from it; see ``matches``.
         port: The listener that it is about.
         kind: What is wrong with it, where the part alone does not tell a caller enough.
@@ -61,6 +70,7 @@ class StateRegression(RecordWithFix):
     owner: str = Field(default="", exclude=True)
     program: str = Field(default="", exclude=True)
     needs: tuple[str, ...] = Field(default=(), exclude=True)
+    lost_needs: tuple[LostNeed, ...] = Field(default=(), exclude=True)
     explains: tuple[str, ...] = Field(default=(), exclude=True)
     port: str = Field(default="", exclude=True)
     kind: str = Field(default="", exclude=True)
@@ -81,6 +91,11 @@ class StateRegression(RecordWithFix):
     def key(self) -> str:
         """Return its identity across comparisons."""
         return f"{self.part}/{self.subject}".rstrip("/")
+
+    @property
+    def has_remedy(self) -> bool:
+        """Return whether a command removes its cause, even if the owner must first approve it."""
+        return is_repair(self.fix) or bool(self.fix_is_preventive and kinds_of(self.fix))
 
     @property
     def text_with_fix(self) -> str:

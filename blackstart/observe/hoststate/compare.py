@@ -17,6 +17,7 @@ from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of
 from blackstart.observe.hoststate.guests.compare import compare_guests
 from blackstart.observe.hoststate.guests.resources import drop_guest_resources
 from blackstart.observe.hoststate.kubernetes.attribution import attribute_to_workloads
+from blackstart.observe.hoststate.lost_needs import add_lost_needs
 from blackstart.observe.hoststate.model import (
     NOT_READ,
     HostState,
@@ -77,6 +78,7 @@ def compare(
     attribute_to_workloads(comparison)
     drop_guest_resources(comparison)
     compare_clusters(comparison)
+    add_lost_needs(comparison)
     for what, why in (after.failures | before.failures).items():
         is_final = what in before.failures
         when = comparison.rules.labels[0 if is_final else 1]

@@ -14,10 +14,8 @@ from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.hosts.units import mount_unit
-from blackstart.model.repairs.containers import control_containers, set_restart_policy
 from blackstart.model.repairs.drop_ins import free_bind
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind
-from blackstart.model.repairs.units import disable_units, is_needed_for_login
 from blackstart.model.results.finding import Finding, FindingOrigin, Severity
 from blackstart.model.results.fixes import (
     Fix,
@@ -38,14 +36,10 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.logs import best_line, read_logs
+from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
 from blackstart.observe.hoststate.predictions import UNSAVED_CHANGE_CHECKS, checks_predicting
-from blackstart.observe.hoststate.service_fixes import (
-    is_ordinary_in,
-    restart_fix,
-    retry_fix,
-    system_units,
-)
+from blackstart.observe.hoststate.service_fixes import restart_fix, retry_fix, system_units
 from blackstart.observe.hoststate.stale_files import read_stale_files
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.subjects.ports import owner_of_port, sockets_at
@@ -103,7 +97,12 @@ def with_diagnoses(result: RecoveryAssessment) -> RecoveryAssessment:
     """Return an assessment whose losses of a boot name their causes and repairs, where known."""
     if not result.changes.rebooted:
         return result
-    return replace(result, losses=tuple(_diagnose(loss, result) for loss in result.losses))
+    diagnosed = (_diagnose(loss, result) for loss in result.losses)
+    losses = (
+        replace(loss, problem=without_unsafe_start(loss.problem, loss.consequences))
+        for loss in diagnosed
+    )
+    return replace(result, losses=tuple(losses))
 
 
 def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWithRegressions:
@@ -118,9 +117,7 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
     rules = (_port_conflict, _late_address, _moved_container)
     diagnoses = [diagnosis for rule in rules for diagnosis in rule(loss, result)][:1]
     fix = problem.fix
-    if diagnoses and not diagnoses[0].fix and is_repair(fix):
-        fix = Fix.parse(fix).as_advice("free that port, then")
-    is_explained = is_repair(fix) or any(change for _, change in diagnoses)
+    is_explained = problem.has_remedy or any(change for _, change in diagnoses)
     checks = _predicting_checks(loss, result)
     diagnoses += (_diagnosis_of(check, is_explained=is_explained) for check in checks)
     changes = [change for _, change in diagnoses if change]
@@ -252,46 +249,21 @@ def _port_conflict(
         was_running = rival in system_units(before) and system_units(before)[rival].is_up
         if is_logged or not was_running:  # two services can share a port on different addresses
             yield _ServiceFailureDiagnosis(
-                f"{rival} has taken port {port}", _free_port_command(rival, result)
+                f"{rival} has taken port {port}", _free_port_advice(rival, port)
             )
 
 
-def _free_port_command(rival: str, result: RecoveryAssessment) -> str:
-    """Return the command that stops a rival for good, unless that also ran before the boot."""
+def _free_port_advice(rival: str, port: str) -> Fix:
+    """Return advice for a port conflict. Only the owner knows which service should have it."""
     if rival == _RESOLVED:  # /etc/resolv.conf may be a link into its directory, so it must run
         return Fix.advice(
             "give systemd-resolved DNSStubListener=no in /etc/systemd/resolved.conf.d, once "
             "/etc/resolv.conf names another server than 127.0.0.53"
         )
-    key = rival.removeprefix("container ")
-    if container := (result.after.containers.value or {}).get(key):
-        earlier = result.before.containers.value
-        if earlier is None or (key in earlier and earlier[key].status == "running"):
-            return ""
-        name = container.name
-        return chain(set_restart_policy(name, policy="no"), control_containers("stop", name))
-    return _disable_rival(rival, result)
-
-
-def _disable_rival(rival: str, result: RecoveryAssessment) -> str:
-    """Return the fix that disables a unit with its triggers, if nothing else needs them."""
-    old, new = system_units(result.before), system_units(result.after)
-    if rival not in new or new[rival].file != "enabled":
-        return ""
-    names = [rival, *(name for name, unit in new.items() if rival in unit.triggers)]
-    names += (name for name in new[rival].triggers if "@" not in name)
-    if any(name in old and old[name].is_up for name in names):
-        return ""
-    is_pulled_in = not all(
-        name.endswith(".target") or name in names for name in new[rival].wanted_by
+    return Fix.advice(
+        f"decide which of the two should have port {port}; give the other one another port, or "
+        "stop it and keep it from starting at boot"
     )
-    is_essential = any(
-        is_needed_for_login(name) or not is_ordinary_in(name, result.before, result.after)
-        for name in names
-    )
-    if is_pulled_in or is_essential:
-        return Fix.advice(f"give {rival} another port, or disable it if no unit or login needs it")
-    return disable_units(*names, now=True)
 
 
 def _volatile_directory_advice(loss: CauseWithRegressions, result: RecoveryAssessment) -> str:

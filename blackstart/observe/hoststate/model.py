@@ -123,7 +123,8 @@ class SystemdUnit(Record):
     A failed unit has a ``result``, and ``attempt_s`` is the time since its last start began.
     A waiting timer fires in ``next_s``. ``quadlet`` is the file from which Podman generates it.
     ``restart`` is a service's ``Restart=``. ``interval`` is the period of a timer that counts only
-    from the last run of its service.
+    from the last run of its service. A service ``has_side_effects`` if its failure or restart
+    affects another unit or the host. One that ``starts_last`` is ordered after graphical.target.
     """
 
     active: str
@@ -149,6 +150,8 @@ class SystemdUnit(Record):
     quadlet: str = ""
     interval: str = ""
     restart: str = ""
+    has_side_effects: bool = False
+    starts_last: bool = False
 
     @property
     def is_up(self) -> bool:
@@ -164,7 +167,8 @@ class SystemdState(Record):
     some cannot hold again: they run in the ``first_boot_only``, or are ``stamped`` by a file.
     ``packages`` has the Debian package of each unit's file. The commands or the ordering of the
     ``setup_units`` show that they set up the network, a firewall, sysctls or mounts. The
-    ``pre_start_units`` run a script of the owner before each start.
+    ``pre_start_units`` run a command of the owner before or after each run.
+    ``container_starters`` has the custom unit that starts a Docker container, by the latter's name.
     """
 
     state: str
@@ -177,6 +181,7 @@ class SystemdState(Record):
     packages: dict[str, str] = {}
     setup_units: tuple[str, ...] = ()
     pre_start_units: tuple[str, ...] = ()
+    container_starters: dict[str, str] = {}
 
     @property
     def triggers(self) -> dict[str, str]:
@@ -616,6 +621,7 @@ class HostState(Record):
     ``routing_entries`` has the attributes of ``routes``, which are not compared but serve fixes.
     ``maas_records`` has the name, type and address of the records that MAAS's named serves.
     ``unsaved_changes`` are not compared either: checks predict losses from them.
+    ``lost_volumes`` says what is wrong with each volume of an earlier state's stopped containers.
     """
 
     # Otherwise each record that contains a state would build this large schema again.
@@ -666,6 +672,7 @@ class HostState(Record):
     custom: dict[str, Observed[dict[str, str]]] = {}
     routing_entries: dict[str, tuple[RoutingEntry, ...]] = {}
     maas_records: tuple[tuple[str, str, str], ...] = ()
+    lost_volumes: dict[str, str] = {}
     taken_at: int = 0
     containers_read_at: int = 0
     gaps: dict[str, str] = {}

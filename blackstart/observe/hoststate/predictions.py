@@ -41,6 +41,14 @@ UNSAVED_CHANGE_CHECKS = (
     "services_rely_on_no_unsaved_change",
     "services_rely_on_no_doubtful_change",
 )
+ABSENT_MOUNT_CHECKS = (
+    *("what_is_mounted_comes_back", "mount_options_are_valid", "files_of_mounts_are_there"),
+    *("declared_type_is_the_real_one", "units_that_mounts_require_exist"),
+    *("iscsi_disks_are_logged_in_at_boot", "datasets_are_mounted_at_boot"),
+    *("zfs_pools_are_imported_at_boot", "volumes_are_activated_at_boot"),
+    "no_encrypted_dataset_waits_for_a_person",
+)
+"""The checks that fail if the next boot would not mount a file system."""
 _UNSAVED = " ".join(UNSAVED_CHANGE_CHECKS)
 _ADDRESSES = "containers_are_not_reached_by_dynamic_addresses"
 _CAN_START = (
@@ -68,7 +76,7 @@ CAUSES = (
     _cause("units", "a unit that is disabled, masked, invalid or skipped",
            "subjects.units:_compare_units subjects.units:_add_inactive_unit",
            "what_runs_is_enabled no_needed_unit_is_masked systemd_accepts_the_unit_files "
-           "conditions_of_units_hold"),
+           "conditions_of_units_hold unit_files_are_readable_at_boot"),
     _cause("units", "a timer from systemd-run", "subjects.units:_compare_units",
            "timers_are_not_transient"),
     _cause("units", "a timer without a first trigger", "subjects.units:_add_idle_timer",
@@ -120,11 +128,7 @@ CAUSES = (
            "instances_start_with_their_host", _NEEDS_START),
     _cause("mounts", "a file system that is missing, read-only or another one",
            "subjects.mounts:_compare_mounts",
-           "what_is_mounted_comes_back mount_options_are_valid files_of_mounts_are_there "
-           "disk_is_named_by_what_it_is declared_type_is_the_real_one "
-           "units_that_mounts_require_exist iscsi_disks_are_logged_in_at_boot "
-           "datasets_are_mounted_at_boot zfs_pools_are_imported_at_boot "
-           "volumes_are_activated_at_boot no_encrypted_dataset_waits_for_a_person"),
+           f"{' '.join(ABSENT_MOUNT_CHECKS)} disk_is_named_by_what_it_is"),
     _cause("mounts", "a share that is tried before its server can be reached",
            "subjects.mounts:_compare_mounts storage.automounts:add_failed_automount",
            "network_mount_is_bounded network_mount_outlasts_the_boot_of_its_server "

@@ -236,6 +236,7 @@ class HostStateReader:
         if not isinstance(report, StateReadError):
             parts |= {"gaps": report["gaps"], "failures": report["failures"]}
             parts["maas_records"] = report.get("maas_records", ())
+            parts["lost_volumes"] = report.get("lost_volumes", {})
             parts["unsaved_changes"] = parse_unsaved_changes(report)
         is_second_read = _is_second_read(baseline, earlier)
         previous = earlier if is_second_read else self._latest or baseline
@@ -293,9 +294,12 @@ class HostStateReader:
         sockets = [it.listens for it in units.values() if it.is_up and it.listens]
         asked = _questions_to_repeat(baseline)
         paths: dict[str, dict[str, str]] = {}
+        volumes: dict[str, list[str]] = {}
         for directory in (baseline.directories.value or {}).values() if baseline else ():
             if directory.kind != "missing":
                 paths.setdefault(directory.owner, {})[directory.role] = directory.path
+            if directory.source:
+                volumes.setdefault(directory.owner, []).append(directory.source)
         containers = (state.containers.value or {}).items()
         return {
             **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
@@ -314,6 +318,7 @@ class HostStateReader:
             "refused": [key for key, it in held.items() if it.answer.refused],
             "answered": _answered(earlier),
             "paths": paths,
+            "volumes": volumes,
             "groups": groups_by_owner(baseline),
             "omit_unsaved": self.is_brief and not _is_second_read(baseline, earlier),
         }

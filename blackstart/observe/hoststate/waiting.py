@@ -8,7 +8,6 @@ from math import inf
 from typing import NamedTuple
 
 from blackstart.errors import DriverError
-from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
@@ -150,7 +149,7 @@ class HostRecoveryWaiter:
             return
         losses = tuple(loss for loss in result.losses if loss.problem.key in new)
         result = replace(result, losses=losses)
-        has_fixes = all(is_repair(loss.problem.fix) for loss in losses)
+        has_fixes = all(loss.problem.has_remedy for loss in losses)
         result = with_diagnoses(result) if has_fixes else read_causes(self.reader.runner, result)
         for loss in result.losses:
             self.announce(f"lost on {result.host}: {loss.explanation}", loss.problem.fix)

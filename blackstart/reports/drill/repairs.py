@@ -8,6 +8,7 @@ from functools import partial
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
+from blackstart.model.repairs.catalogue import assumptions_and_undo
 from blackstart.model.results.finding import CAME_BACK
 from blackstart.model.results.fixes import (
     for_pasting,
@@ -145,6 +146,8 @@ def _next_steps(
         yield _RepairEvent("Retested", f"not yet; the next drill of this {drill} does that")
     elif fix := finding.present_fix:
         yield _RepairEvent(label_of(fix).capitalize(), for_pasting(fix))
+        for label, text in assumptions_and_undo(fix):
+            yield _RepairEvent(label.capitalize(), text)
     if (status := site.status) is not None:
         command = partial(blackstart_command, inventory=status.inventory_file, drills=status.drills)
         if finding.state is FindingState.RUNNING:

@@ -12,6 +12,7 @@ from allure_commons.model2 import Attachment, Label, Status, StatusDetails, Test
 from allure_commons.types import LabelType
 from allure_commons.utils import md5
 
+from blackstart.model.repairs.catalogue import assumptions_and_undo
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.fixes import (
     labelled,
@@ -68,3 +69,4 @@ def _details(finding: Finding) -> Iterator[str]:
     yield from finding.evidence
     if finding.fix:
         yield labelled(finding.fix)
+        yield from (f"{label}: {text}" for label, text in assumptions_and_undo(finding.fix))

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
+from blackstart.model.repairs.catalogue import assumptions_and_undo
 from blackstart.model.results.fixes import (
     for_pasting,
     label_of,
@@ -401,6 +402,8 @@ def _add_finding_row(parent: Element, site: StoredSiteStatus, item: TrackedFindi
     target.tail = problem.removeprefix(item.target) if names_target else f": {problem}"
     if fix := item.present_fix or site.verified.fixes.get(item.claim, {}).get(item.target):
         _add_element(row, "code", label_of(fix), for_pasting(fix))
+        for label, text in assumptions_and_undo(fix):
+            paragraph(row, f"{label.capitalize()}: {text}", "faint")
     if item.source == VERIFY:
         origin = f"found by verify on {item.since:%Y-%m-%d}"
     else:

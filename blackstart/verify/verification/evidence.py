@@ -10,8 +10,6 @@ from pathlib import Path
 from blackstart.checking.fixes import join_fixes
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.races import RACES, RaceTestResult, ToleratedBootDelays
-from blackstart.model.repairs.containers import control_containers
-from blackstart.model.repairs.units import start_units
 from blackstart.model.results import monitor_results
 from blackstart.model.results.applicability import DUE_CHECKS
 from blackstart.model.results.finding import (
@@ -22,7 +20,7 @@ from blackstart.model.results.finding import (
     Severity,
     valid_acceptances,
 )
-from blackstart.model.results.fixes import Fix, until_next_boot
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
@@ -171,14 +169,13 @@ def _affects_any(item: TrackedFinding, services: Collection[str]) -> bool:
     return not names.isdisjoint(services)
 
 
-def _start_fix(item: str) -> Fix:
+def _restore_advice(item: str) -> Fix:
+    """Return advice for an item that has vanished. What it needs in order to start is not known."""
     if item.startswith("/"):
         return Fix.advice(
             f"the file system at {item} is not mounted; check its entry in /etc/fstab"
         )
-    if item.endswith((".service", ".timer", ".socket", ".mount", ".path")):
-        return start_units(item)
-    return control_containers("start", item).with_note("or use the engine that ran it")
+    return Fix.advice(f"start {item} again, once its mounts and its data are in place")
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,7 +206,7 @@ class _EvidenceEvaluator:
             vanished = earlier.results[0].model_copy(
                 update={
                     "problem": f"no longer running, so not known to be fixed: {', '.join(gone)}",
-                    "fix": until_next_boot(join_fixes(map(_start_fix, gone))),
+                    "fix": join_fixes(map(_restore_advice, gone)),
                     "items": tuple(gone),
                 }
             )

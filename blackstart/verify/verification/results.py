@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.errors import UsageError
-from blackstart.model.repairs.stored import migrate_fixes
+from blackstart.model.repairs.stored import migrate_fixes, without_retired_fixes
 from blackstart.model.results.finding import (
     Finding,
 )
@@ -26,9 +26,9 @@ def load_result(file: Path) -> dict[str, Any] | None:
     """Return a stored result as JSON data, with the fields that earlier versions lack."""
     if (result := read_result(file)) is None:
         return None
-    document: dict[str, Any] = json.loads(file.read_bytes())
-    if "format" not in document:
-        document = migrate_fixes(document)
+    content = json.loads(file.read_bytes())
+    migrate = without_retired_fixes if "format" in content else migrate_fixes
+    document: dict[str, Any] = migrate(content)
     pairs = zip(result.findings, document.get("findings", ()), strict=False)
     findings = [
         finding.model_dump(mode="json", exclude_none=True) | stored for finding, stored in pairs

@@ -92,6 +92,7 @@ from blackstart.verify.verification.results import (
 )
 from blackstart.verify.verification.slow_hosts import with_timeout_cause
 from blackstart.verify.verification.status import result_file
+from blackstart.verify.verification.unsafe_starts import without_unsafe_starts
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +154,9 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     )
     unmet = precondition_findings(read.preconditions, act, inventory, checked) if act else ()
     every = (*deduplicate_findings(checked), *unmet, *compared, *twins.findings, *races)
-    results = _with_declarations(every, inventory, named, today, whole=not only_own)
+    results = _with_declarations(
+        without_unsafe_starts(every), inventory, named, today, whole=not only_own
+    )
     if request.keeps_state or named is None:
         results = _add_to_record(request, record, results, read, began, twins=twins)
     results = with_blocking_races(_with_remedies(results, request, upgrade), twins.races)

@@ -10,7 +10,13 @@ from datetime import date
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.model.repairs.containers import control_containers
-from blackstart.model.repairs.units import as_user, console_advice, start_units, unmask_units
+from blackstart.model.repairs.units import (
+    MASKED_BY_ACCIDENT,
+    as_user,
+    console_advice,
+    start_units,
+    unmask_units,
+)
 from blackstart.model.results.finding import LEFT_STOPPED, Finding, FindingImpact, Severity
 from blackstart.model.results.fixes import chain
 from blackstart.model.results.verdict import Verdict
@@ -21,6 +27,7 @@ from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.reader import guest_runner
+from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.service_fixes import is_ordinary_in
 from blackstart.verify.verification.losses import path_of_key
@@ -73,7 +80,8 @@ def deliberate_stops(
         else:
             fix = _start_command(inner, result.after, result.before)
         what = "stopped on purpose, and is still off" if fix else "removed on purpose"
-        stops.append(problem.model_copy(update={"text": f"{name} was {what}", "fix": fix}))
+        stop = problem.model_copy(update={"text": f"{name} was {what}", "fix": fix})
+        stops.append(without_unsafe_start(stop))
     return [*stops, *_removed_packages(baseline)]
 
 
@@ -110,7 +118,7 @@ def _start_command(problem: StateRegression, state: HostState, *earlier: HostSta
     if not is_ordinary_in(name, state, *earlier):
         return console_advice("start", name)
     if name in units.units and units.units[name].file == "masked":
-        return chain(unmask_units(name), start)
+        return chain(unmask_units(name), start).as_advice(MASKED_BY_ACCIDENT)
     return start
 
 

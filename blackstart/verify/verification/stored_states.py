@@ -26,10 +26,11 @@ from blackstart.runtime.directories import VERIFIED, site_path, user_state_direc
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.redaction import without_secrets
 
-FORMAT = 5
+FORMAT = 6
 """Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
 
-All these fields have defaults. Up to format 4, fixes are only text, and may be withdrawn.
+Format 5 lacks some fields of units, and the lost volumes. All these fields have defaults. Up to
+format 4, fixes are only text, and may be withdrawn.
 """
 PLAN_LASTS = timedelta(days=1)
 

@@ -1,13 +1,11 @@
-"""firewalld's fixes, and the losses on other hosts for which a command would be harmful."""
+"""Lost firewall rules and network settings, for which a command would be harmful."""
 
-from blackstart.model.repairs import firewalld
 from tests.fixes.case import Case, Check, Group, Loss
 
 SECOND_NIC = """
     printf '%s\\n' 'auto eth1' 'iface eth1 inet static' 'address 198.51.100.10/24' \\
         >/etc/network/interfaces.d/eth1
 """
-RICH_RULE = "rule family=ipv4 source address=192.0.2.0/24 port port=8082 protocol=tcp accept"
 
 FIREWALLD = Group(
     name="firewalld",
@@ -41,26 +39,18 @@ FIREWALLD = Group(
             request="get home:80; get home:8080",
         ),
         Case(
-            name="lost-port",
-            kinds=[firewalld.OPEN_PORT],
-            setup="serve photos 8081; firewall-offline-cmd --add-port=8081/tcp",
-            breaks_later="firewall-cmd --permanent --remove-port=8081/tcp",
+            name="port-that-was-opened-for-an-hour",
+            advice="may have been temporary",
+            setup="serve photos 8081",
+            breaks="firewall-cmd --add-port=8081/tcp --timeout=1h",
             finding=Loss("port 8081"),
-            request="get home:8081",
-        ),
-        Case(
-            name="lost-port-for-one-network",
-            kinds=[firewalld.OPEN_PORT],
-            setup="serve admin 8082",
-            breaks=f"firewall-cmd --add-rich-rule='{RICH_RULE}'",
-            finding=Loss("port 8082"),
-            request="get home:8082; ! get home:8082 --interface 198.51.100.1",
         ),
         Case(
             name="lost-masquerading",
-            kinds=[firewalld.MASQUERADE],
+            advice="may have been temporary",
             breaks="firewall-cmd --add-masquerade",
             finding=Loss("masquerade"),
+            manual_repair="firewall-cmd --permanent --add-masquerade",
             request="nsenter --net=/run/netns/lab curl -fsm2 192.0.2.1/hosts",
         ),
     ],

@@ -55,6 +55,7 @@ GROUPS = [
             Case(
                 name="vendor-makes-the-journal-volatile",
                 kinds=[PERSISTENT_JOURNAL],
+                condition="if the logs may be written to the disk",
                 setup="""
                     mkdir -p /usr/lib/systemd/journald.conf.d
                     printf '[Journal]\\nStorage=volatile\\n' \\

@@ -2,7 +2,7 @@
 
 from blackstart.model.repairs.containers import CONTROL_CONTAINER, RESTART_POLICY
 from blackstart.model.repairs.drop_ins import FREE_BIND, RETRY_START, START_AFTER
-from blackstart.model.repairs.units import CONTROL_SERVICE, DISABLE_SERVICE, ENABLE_SERVICE
+from blackstart.model.repairs.units import CONTROL_SERVICE, ENABLE_SERVICE
 from tests.fixes.case import CONTAINER_PACKAGES, Case, Group, Loss
 
 LATE_PROVIDERS = Group(
@@ -23,7 +23,9 @@ LATE_PROVIDERS = Group(
             name="daemon-starts-before-its-backend",
             kinds=[START_AFTER, RETRY_START, CONTROL_SERVICE],
             setup="""
-                serve shop 8080 'ExecStartPre=curl -sSo /dev/null http://127.0.0.1:9000' \
+                printf '%s\\n' 'curl -sSo /dev/null http://127.0.0.1:9000' \
+                    'exec busybox httpd -f -p 8080 -h /srv/www' >/opt/shop
+                serve shop 8080 ExecStart= 'ExecStart=sh -e /opt/shop' \
                     '[Unit]' After=backend.service
             """,
             breaks_later="sed -i /After=backend/d /etc/systemd/system/shop.service",
@@ -67,10 +69,11 @@ LATE_PROVIDERS = Group(
         ),
         Case(
             name="new-service-takes-the-port",
-            kinds=[DISABLE_SERVICE, CONTROL_SERVICE],
+            advice="decide which of the two should have port 8083",
             setup="serve notes 8083 'ExecStartPre=sleep 2'",
             breaks_later="serve rival 8083",
             finding=Loss("units/notes.service"),
+            manual_repair="systemctl disable --now rival",
             request="get home:8083; ssh home systemctl is-active notes",
         ),
         Case(

@@ -1,6 +1,7 @@
 """Addresses, routes, sysctls and waiting for the network."""
 
 from blackstart.model.repairs import network, sysctl
+from blackstart.model.repairs.kind import NOT_TEMPORARY
 from tests.fixes.case import Case, Check, Group, Loss
 
 REMOTE_NETWORKS = """
@@ -52,6 +53,7 @@ NETWORK_MANAGER = Group(
         Case(
             name="lost-address",
             kinds=[network.RESTORE_ADDRESS],
+            condition=NOT_TEMPORARY,
             breaks="ip address add 198.51.100.54/24 dev eth1",
             finding=Loss("address 198.51.100.54/24"),
             request="get 198.51.100.54:8080",
@@ -59,6 +61,7 @@ NETWORK_MANAGER = Group(
         Case(
             name="lost-mtu",
             kinds=[network.RESTORE_MTU],
+            condition=NOT_TEMPORARY,
             breaks="ip link set eth1 mtu 1500",
             finding=Loss("MTU of eth1"),
             request="busybox ping -c1 -W1 -s1472 198.51.100.10",
@@ -66,6 +69,7 @@ NETWORK_MANAGER = Group(
         Case(
             name="lost-backup-default-route",
             kinds=[network.RESTORE_ROUTE],
+            condition=NOT_TEMPORARY,
             breaks="""
                 ip route add default via 198.51.100.1 metric 200
                 ip route add 203.0.113.0/28 via 198.51.100.2
@@ -80,6 +84,7 @@ NETWORK_MANAGER = Group(
         Case(
             name="lost-ipv6-default-route",
             kinds=[network.RESTORE_ROUTE],
+            condition=NOT_TEMPORARY,
             breaks="""
                 ip -6 route add default dev eth1
                 ip -6 route add 2001:db8:7::/64 via 2001:db8:1::2
@@ -90,6 +95,7 @@ NETWORK_MANAGER = Group(
         Case(
             name="lost-forwarding",
             kinds=[sysctl.IP_FORWARD],
+            condition=NOT_TEMPORARY,
             breaks="sysctl net.ipv4.ip_forward=1",
             finding=Loss("ip_forward"),
             request="ip route replace 198.51.100.2 via 192.0.2.10; get 198.51.100.2/hosts",
@@ -98,6 +104,7 @@ NETWORK_MANAGER = Group(
             Case(
                 name=f"lost-nonlocal-bind-{family}",
                 kinds=[sysctl.NONLOCAL_BIND],
+                condition=NOT_TEMPORARY,
                 breaks=f"sysctl net.{family}.ip_nonlocal_bind=1",
                 finding=Loss(f"{family}.ip_nonlocal_bind"),
                 request=f"""

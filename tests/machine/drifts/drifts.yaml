@@ -15,6 +15,12 @@ drifts:
   what_runs_is_enabled:
     - do: package_unit wiki.service "$sleeps"; systemctl start wiki
       says: wiki.service
+  unit_files_are_readable_at_boot:
+    - do: |
+        mkdir -p /srv/apps; append /etc/fstab 'tmpfs /srv/apps tmpfs nofail 0 0'; mount /srv/apps
+        write /srv/apps/notes.service '[Install]' WantedBy=multi-user.target '[Service]' "$sleeps"
+        systemctl enable --now /srv/apps/notes.service
+      says: its file /srv/apps/notes.service is on /srv/apps
   timers_fire_after_a_boot:
     - do: |
         write /etc/systemd/system/save.service '[Service]' Type=oneshot ExecStart=/bin/true

@@ -59,6 +59,8 @@ def call(check: Callable[..., Any], given: Mapping[str, Any]) -> Any:
     for name in _asked(check):
         if name in given:
             values[name] = given[name]
+        elif name == "host_states":  # as in a run that reads no states
+            values[name] = {}
         else:
             fixture = check.__globals__[name]
             values[name] = call(fixture._get_wrapped_function(), given)

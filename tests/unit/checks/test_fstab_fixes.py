@@ -11,10 +11,12 @@ from tests.support.checks.look_files import _host
 from tests.support.invariants.drill_evidence import seen
 
 SHARE = "192.0.2.20:/e /mnt/a.b nfs defaults 0 0"
+LOGINS = "systemd-user-sessions.service exited enabled After=remote-fs.target"
+CUSTOM = "FragmentPath=/etc/systemd/system/"
 
 
-def host(fstab, units="systemd-user-sessions.service exited enabled After=remote-fs.target"):
-    return _host({"file /etc/fstab": fstab, "systemd": units})
+def host(fstab, units=LOGINS, mounted="tmpfs /defualts tmpfs rw 0 0"):
+    return _host({"file /etc/fstab": fstab, "systemd": units, "mounted +": mounted})
 
 
 def edit_twice(fix, text, directory):
@@ -38,9 +40,13 @@ def test_typo_is_corrected_only_in_the_options_of_its_entry(tmp_path):
     assert edit_twice(fix, others + entry, tmp_path) == expected
 
 
-def test_typo_is_not_turned_into_an_option_that_disables_the_mount():
-    facts = host("/dev/sdb1 /data ext4 nauto 0 0")
-    assert not is_repair(invalid_mount_option_fix(facts.fstab.value[0], "nauto", facts))
+@pytest.mark.parametrize(
+    ("typo", "expected"),
+    [("noatmie", True), ("nauto", False), ("nofial", False), ("noexce", False)],
+)
+def test_typo_is_corrected_only_to_an_option_that_the_mount_has(typo, expected):
+    facts = host(f"/dev/sdb1 /data ext4 {typo} 0 0", mounted="/dev/sdb1 /data ext4 rw,noatime 0 0")
+    assert is_repair(invalid_mount_option_fix(facts.fstab.value[0], typo, facts)) is expected
 
 
 @pytest.mark.parametrize(
@@ -70,8 +76,20 @@ def test_unusual_share_gets_advice(fstab):
     assert not is_repair(required_network_mount_fix(facts.fstab.value[:1], facts))
 
 
-def test_share_for_which_a_service_waits_gets_advice():
-    facts = host(SHARE, "libvirtd.service running enabled After=remote-fs.target")
+@pytest.mark.parametrize(
+    "units",
+    [
+        "libvirtd.service running enabled After=remote-fs.target",
+        f"mirror.service dead static {CUSTOM}mirror.service After=remote-fs.target",
+        f"alert.service dead static {CUSTOM}alert.service After=systemd-user-sessions.service",
+        f"mirror@films.timer waiting enabled {CUSTOM}mirror@.timer",
+        f"import.path waiting enabled {CUSTOM}import.path",
+        "remote-fs.target active enabled Before=borgmatic.service",
+        "remote-fs.target active enabled RequiredBy=borgmatic.service",
+    ],
+)
+def test_share_for_which_any_unit_may_wait_gets_advice(units):
+    facts = host(SHARE, f"{LOGINS}\n{units}")
     assert not is_repair(required_network_mount_fix(facts.fstab.value, facts))
 
 

@@ -76,9 +76,9 @@ def test_loader_distinguishes_missing_damaged_newer_and_unreadable_files(read):
 @pytest.mark.parametrize(
     ("file", "read", "write", "formats"),
     [
-        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 5)),
-        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 6)),
-        (WATCH, read_watch, write_state, (2, 5)),
+        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 6)),
+        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 7)),
+        (WATCH, read_watch, write_state, (2, 6)),
         (
             FINDINGS,
             store.read,
@@ -175,7 +175,7 @@ def test_site_of_the_release_without_clusters_opens_whole():
         old = read_memory(file)
         update_memory(file, lambda memory: memory)
         new = read_memory(file)
-        assert (old.format, new.format) == (2, 5)
+        assert (old.format, new.format) == (2, 6)
         assert new.model_dump(exclude={"format"}) == old.model_dump(exclude={"format"})
         assert assess(file.stem, old.latest.state, new.latest.state).results() == []
 

@@ -8,15 +8,23 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.model.repairs.stored import WITHDRAWN, is_withdrawn, migrate_fixes
+from blackstart.model.repairs.stored import RETIRED, WITHDRAWN, is_withdrawn, migrate_fixes
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind
+from blackstart.model.results.fixes import Fix, FixCommand, FixData, FixEffect
 from blackstart.reports.findings import store
 from blackstart.verify.automation.watch.state import read_state
 from tests.support.paths import ROOT
 from tests.support.verify.stored_findings import failure, recorded, run
 
 REJECT = "iptables -A OUTPUT -j REJECT && netfilter-persistent save"
+GUESSES = [
+    "systemctl add-wants multi-user.target restore.service",
+    "systemctl disable --now nginx.service",
+    "docker update --restart no prod",
+    "firewall-cmd --permanent --add-port=8160/tcp --zone=public",
+]
 HARMFUL = [
+    *GUESSES,
     REJECT,
     f"on home: sudo {REJECT}",
     "printf '\\n%s\\n' 'add rule inet filter input iif wg0 accept' >>/etc/nftables.conf",
@@ -68,15 +76,21 @@ def test_command_within_a_text_is_withdrawn(text):
     assert "REJECT" not in migrated
 
 
+def with_kind(command):
+    return Fix(FixData(FixEffect.PERSISTENT, (FixCommand(command),), kinds=("some-kind",)))
+
+
 @pytest.mark.parametrize(
     ("number", "fields", "expected"),
     [
+        *((7, {"fix": with_kind(command)}, RETIRED) for command in GUESSES),
+        (7, {"fix": with_kind(GUESSES[0]), "own": "checks/test_mine.py"}, GUESSES[0]),
         (6, {"fix": REJECT}, WITHDRAWN),
         (6, {"fix": REJECT, "own": "checks/test_mine.py"}, REJECT),
         (7, {"fix": allow_nonlocal_bind()}, allow_nonlocal_bind()),
     ],
 )
-def test_custom_and_current_fixes_are_kept(number, fields, expected, tmp_path):
+def test_only_custom_and_current_fixes_are_kept(number, fields, expected, tmp_path):
     book = recorded(run(failure(**fields))).model_copy(update={"format": number})
     (tmp_path / "home.json").write_text(book.model_dump_json())
     (finding,) = store.read(tmp_path / "home.json").findings

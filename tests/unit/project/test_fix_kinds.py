@@ -7,6 +7,7 @@ from pkgutil import walk_packages
 import pytest
 
 from blackstart.model import repairs
+from blackstart.model.repairs.catalogue import assumptions_and_undo
 from blackstart.model.repairs.kind import FixKind, Proof
 from tests.fixes.tables import all_groups
 from tests.support.paths import ROOT
@@ -29,6 +30,16 @@ def test_kind_has_its_proof(kind):
     has_case = any(kind in case.kinds for case in CASES)
     assert has_case or kind.proof is not Proof.CASE, "add a case to tests/fixes/tables"
     assert kind.source or kind.proof is not Proof.VENDOR_SOURCE, "name the vendor's source file"
+
+
+@pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
+def test_kind_says_what_it_assumes_and_how_to_undo_it(kind):
+    assert list(assumptions_and_undo(kind.fix("true"))) == [
+        ("assumes", kind.assumes),
+        ("undo", kind.undo),
+    ]
+    assert kind.assumes.endswith(".")
+    assert kind.undo.endswith(".")
 
 
 @pytest.mark.parametrize("entries", [KINDS, GROUPS, CASES], ids=["kinds", "groups", "cases"])

@@ -27,7 +27,7 @@ def propose_fixes(
     fixes = []
     if provider == NETWORK or not topology.providers[provider].is_silent:
         fixes.append(_order(topology, unit, provider))
-    if unit == consumer and failure.gave_up_s is not None and unit not in topology.pre_start_units:
+    if unit == consumer and failure.gave_up_s is not None and unit not in topology.unsafe_to_retry:
         fixes.append(_retry(topology, unit))
     return tuple(fix for fix in fixes if is_repair(fix.command))
 

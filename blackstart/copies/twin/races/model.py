@@ -53,7 +53,7 @@ class ServiceDependencyGraph:
         managers: The system unit that starts each container, and each unit of a user.
         containers: Docker's name for each container.
         setup_units: The units that set up the network, a firewall, sysctls or mounts.
-        pre_start_units: The units that run a script of the owner before each start.
+        unsafe_to_retry: The units whose failure or repeated start affects something else.
         oneshots: The units that run to completion.
         gaps: What cannot be tested in a twin.
         helpers: The one-shot units of packages, such as Debian's empty postgresql.service.
@@ -68,7 +68,7 @@ class ServiceDependencyGraph:
     managers: Mapping[str, str] = field(default_factory=dict)
     containers: Mapping[str, str] = field(default_factory=dict)
     setup_units: frozenset[str] = frozenset()
-    pre_start_units: frozenset[str] = frozenset()
+    unsafe_to_retry: frozenset[str] = frozenset()
     oneshots: frozenset[str] = frozenset()
     gaps: tuple[str, ...] = ()
     helpers: frozenset[str] = frozenset()

@@ -24,7 +24,7 @@ from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
-from blackstart.observe.hoststate.service_fixes import has_pre_start_script, is_ordinary_in
+from blackstart.observe.hoststate.service_fixes import is_ordinary_in, retry_has_side_effects
 from blackstart.observe.hoststate.startup import dependencies
 from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
@@ -104,8 +104,8 @@ class StartupRaceHostFacts:
             managers=self._managers,
             containers=self._containers,
             setup_units=frozenset(name for name in units if not is_ordinary_in(name, self.state)),
-            pre_start_units=frozenset(
-                name for name in units if has_pre_start_script(name, self.state)
+            unsafe_to_retry=frozenset(
+                name for name in units if retry_has_side_effects(name, self.state)
             ),
             oneshots=oneshots,
             gaps=(*self._gaps(unheld), *self._weak_orderings(uses, providers)),

@@ -116,7 +116,9 @@ paths() {
             Exec*) [ "$own_uid" != 0 ] || [ -x "$file" ] ||
                 # With an execute bit, the cause is not the mode but a noexec mount.
                 case $(stat -L -c %A "$file") in
-                -??-??-??-) lacks mode "$file" "$key=" ;;
+                -??-??-??-)
+                    # An interpreter must also read a script, which an execute bit does not allow.
+                    ! permitted -r "$file" || lacks mode "$file" "$key=" ;;
                 *) lacks program "$file" "$key=" ;;
                 esac ;;
             WorkingDirectory) [ -n "$made" ] || permitted -x "$file" ;;

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -11,20 +12,32 @@ from blackstart.drivers.sections import (
     builtin_section,
     parse_yes_no,
     program_section,
+    shell_section,
 )
 from blackstart.linux.mounts import NFS_TYPES
-from blackstart.linux.systemd import listed_units, parse_blocks, relative_timer_interval
+from blackstart.linux.systemd import (
+    SIDE_EFFECT_PROPERTIES,
+    has_restart_side_effects,
+    listed_units,
+    parse_blocks,
+    relative_timer_interval,
+)
 from blackstart.model.hosts.boot import EmergencyShellFacts
-from blackstart.model.hosts.units import ALWAYS_THERE, UNIT_FILES, LoadedSystemdUnit
+from blackstart.model.hosts.units import (
+    ALWAYS_THERE,
+    CUSTOM_UNIT_DIRECTORIES,
+    UNIT_FILES,
+    LoadedSystemdUnit,
+)
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.state import FAILED, parse_failed_units
 from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic
 
 _UNIT_PROPERTIES = (
     "Id,LoadState,ActiveState,SubState,UnitFileState,FragmentPath,SourcePath,Where,NeedDaemonReload,"
-    "WantedBy,RequiredBy,UpheldBy,BoundBy,TriggeredBy,BusName,After,ActiveEnterTimestampMonotonic,"
+    "WantedBy,UpheldBy,TriggeredBy,BusName,After,Before,ActiveEnterTimestampMonotonic,"
     "Restart,RestartUSec,StartLimitIntervalUSec,Type,Options,TimersMonotonic,TimersCalendar,"
-    "OnClockChange,OnTimezoneChange,Triggers,OnSuccessOf"
+    f"OnClockChange,OnTimezoneChange,Triggers,OnSuccessOf,{','.join(SIDE_EFFECT_PROPERTIES)}"
 )
 _UNITS = (
     *("*.service", "*.mount", "*.automount", "*.swap", "*.target"),
@@ -74,6 +87,15 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
     return found
 
 
+def parse_unit_links(lines: Sequence[str]) -> dict[str, str]:
+    """Map each unit to the absolute target of its link. Raises ``ValueError``."""
+    rows = (line.split(" ", 1) for line in lines)
+    return {
+        unit: posixpath.normpath(posixpath.join(CUSTOM_UNIT_DIRECTORIES[0], target))
+        for unit, target in rows
+    }
+
+
 def is_emergency_login_forced(files: Files) -> bool:
     """Return whether the emergency shell is configured to open without a password."""
     return any(
@@ -100,6 +122,7 @@ def _parse_unit(block: dict[str, str]) -> LoadedSystemdUnit:
         triggered_by=listed_units(block, "TriggeredBy"),
         bus_name=block.get("BusName", ""),
         after=_sorted_units(block, "After"),
+        before=_sorted_units(block, "Before") if block["Id"].endswith(".target") else (),
         required_by=_sorted_units(block, *_REQUIRED_BY),
         since_s=int(block.get("ActiveEnterTimestampMonotonic") or 0) / 1e6,
         retries=_restarts_indefinitely(block),
@@ -107,6 +130,7 @@ def _parse_unit(block: dict[str, str]) -> LoadedSystemdUnit:
         interval=relative_timer_interval(block),
         triggers=listed_units(block, "Triggers"),
         follows=listed_units(block, "OnSuccessOf"),
+        has_side_effects=has_restart_side_effects(block),
     )
 
 
@@ -140,6 +164,7 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
         "units": reader.fact("units", read_units),
         "unit_file_states": reader.fact("unit_files", read_unit_files),
         "runtime_enabled_units": reader.fact("runtime", lambda lines: lines),
+        "linked_unit_files": reader.fact("unit_links", parse_unit_links),
         "failed_units": reader.fact("failed", parse_failed_units),
         "emergency_shell": _emergency_shell_fact(reader),
         "libvirt_autostart_guests": reader.fact_from_files(
@@ -160,6 +185,7 @@ UNITS = HostFactTopic(
     (
         builtin_section("root", _SH("root"), source="root in /etc/shadow"),
         builtin_section("runtime", _SH("runtime"), source="/run/systemd/system/*.wants"),
+        shell_section("unit_links", 10, _SH("unit_links"), source="links in /etc/systemd/system"),
         replace(_SHOWN, line=_SH("own_files", SHOW=_SHOWN.line)),
         program_section("unit_files", 10, *_UNIT_FILES, source="systemctl list-unit-files"),
         FAILED,

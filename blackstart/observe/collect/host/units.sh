@@ -38,6 +38,13 @@ for file in /run/systemd/system/*.wants/* /run/systemd/system/*.requires/*; do
 done
 :
 
+#: unit_links
+# The links are not followed, because a target may be on a dead share.
+for file in /etc/systemd/system/*.*; do
+    [ ! -L "$file" ] || printf '%s %s\n' "${file##*/}" "$(readlink "$file")"
+done
+:
+
 #: autostarted
 # Only the names: a definition may contain the password of a console.
 for file in /etc/libvirt/*/autostart/*.xml; do

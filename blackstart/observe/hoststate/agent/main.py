@@ -18,6 +18,7 @@ from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
 from blackstart.observe.hoststate.agent.sockets import read_sockets
 from blackstart.observe.hoststate.agent.unsaved import read_unsaved_changes
+from blackstart.observe.hoststate.agent.volumes import read_lost_volumes
 
 
 def read(request: Json) -> Json:
@@ -45,6 +46,7 @@ def read(request: Json) -> Json:
     add("daemons", read_daemons)
     requests = began, time.monotonic()
     add("directories", read_directories)
+    add("lost_volumes", read_lost_volumes)
     add("network_mounts", read_network_mounts)
     add("programs", read_programs)
     add("jobs", read_deferred_jobs)

@@ -8,6 +8,7 @@ from shlex import quote
 
 from blackstart.model.network.routes import RoutingEntry
 from blackstart.model.repairs import network
+from blackstart.model.repairs.kind import NOT_TEMPORARY
 from blackstart.model.results.fixes import Fix, chain
 from blackstart.observe.hoststate.clients.model import HostInterface
 from blackstart.observe.hoststate.model import HostState
@@ -46,7 +47,8 @@ def mtu_fix(state: HostState, mtus: Mapping[str, int]) -> Fix:
     """Return one fix for the former MTUs of all interfaces, which may depend on each other."""
     links = {name: _link(state, name) for name in mtus}
     if all(link.profile_type == "ethernet" for link in links.values()):
-        return chain(*(network.restore_mtu(links[name].profile, name, mtus[name]) for name in mtus))
+        fixes = (network.restore_mtu(links[name].profile, name, mtus[name]) for name in mtus)
+        return chain(*fixes).as_advice(NOT_TEMPORARY)
     steps = (f"the MTU {mtu} in {configuration_of(state, name)}" for name, mtu in mtus.items())
     return Fix.advice(f"set {', and '.join(steps)}", "ip link", needs_root=False)
 
@@ -67,7 +69,7 @@ def address_fix(state: HostState, name: str, address: str) -> Fix:
     if not _addresses_on(state, name):
         note = "" if link.is_automatic else f"{link.profile} lacks the line 'auto {name}'"
     elif is_safe and (uuid := _dedicated_profile(state, name)):
-        return network.restore_address(uuid, name, address)
+        return network.restore_address(uuid, name, address).as_advice(NOT_TEMPORARY)
     elif link.manager == "ifupdown":
         note = f"give {address} a stanza in {link.profile}; that of an alias, such as {name}:1, "
         note += "needs its own auto line"
@@ -87,7 +89,7 @@ def route_fix(before: HostState, after: HostState, key: str) -> Fix:
     related.sort(key=lambda entry: -ip_network(entry.network, False).prefixlen)
     fixes = [_restore_entry(after, entry) for entry in related]
     if fixes and all(fixes):
-        return chain(*fixes)
+        return chain(*fixes).as_advice(NOT_TEMPORARY)
     what = " and ".join(entry.describe() for entry in entries)
     what = what or "it, with its former address family and metric or priority,"
     note = f"add {what} to {configuration_of(after, (before.routes.value or {}).get(key, ''))}"

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.model.repairs.containers import control_containers, set_restart_policy
+from blackstart.model.repairs.containers import (
+    STARTS_STOPPED_CONTAINERS,
+    control_containers,
+    set_restart_policy,
+)
 from blackstart.model.repairs.units import (
+    RUNS_AT_EVERY_BOOT,
     as_user,
     enable_linger,
     enable_units,
@@ -12,11 +17,23 @@ from blackstart.model.repairs.units import (
 )
 from blackstart.model.results.fixes import Fix, chain
 from blackstart.observe.hoststate.model import ContainerState, HostState, RunningContainer
+from blackstart.observe.hoststate.service_fixes import is_server
 
 PODMAN_RESTART = "podman-restart.service"
+KEPT_RUNNING = ("always", "unless-stopped")
 
 
-def restart_policy_fix(key: str, container: ContainerState, policy: str = "unless-stopped") -> Fix:
+def missing_policy_fix(
+    key: str, was: ContainerState, now: ContainerState, before: HostState
+) -> Fix:
+    """Return the fix for a container without a restart policy, or advice if it may be a job."""
+    if was.restart in KEPT_RUNNING:
+        return restart_policy_fix(key, now, was.restart)
+    fix = restart_policy_fix(key, now, "unless-stopped")
+    return fix if is_server(f"container {key}", before) else fix.as_advice(RUNS_AT_EVERY_BOOT)
+
+
+def restart_policy_fix(key: str, container: ContainerState, policy: str) -> Fix:
     """Return the fix for Docker. It changes only this container, and never a Compose file."""
     name = container.name
     fix = chain(set_restart_policy(name, policy=policy), control_containers("start", name))
@@ -59,4 +76,4 @@ def podman_cause_and_fix(
         return cause, Fix.advice(f"give {container.name} a Quadlet file or a systemd unit{place}")
     if user := container.user:
         fix = chain(enable_linger(user), start_user_manager(user), as_user(user, fix))
-    return cause, fix
+    return cause, fix if service else fix.as_advice(STARTS_STOPPED_CONTAINERS)

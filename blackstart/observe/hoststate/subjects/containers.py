@@ -20,6 +20,7 @@ from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
     LOOP,
     ContainerState,
+    HostState,
     RunningContainer,
 )
 from blackstart.observe.hoststate.subject import (
@@ -31,6 +32,8 @@ from blackstart.observe.hoststate.subject import (
     status_command,
 )
 from blackstart.observe.hoststate.subjects.container_fixes import (
+    KEPT_RUNNING,
+    missing_policy_fix,
     podman_cause_and_fix,
     restart_policy_fix,
 )
@@ -39,7 +42,6 @@ from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, 
 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
-_KEPT_RUNNING = ("always", "unless-stopped")
 _SH = ShellScriptFile(__file__)
 _LABELS = (
     *("com.docker.compose.project", "com.docker.compose.service"),
@@ -148,7 +150,7 @@ def _add_missing_container(
     daemon = units.units.get("docker.service") if units else None
     is_docker_up = has_others or (daemon is not None and daemon.is_up)
     # Docker itself would have started it. Others are created by a unit or a script.
-    is_final = is_docker_up and was.restart in _KEPT_RUNNING
+    is_final = is_docker_up and was.restart in KEPT_RUNNING
     text, fix = f"container {key} is missing", "docker ps -a"
     if not is_docker_up:
         text, fix = f"{text}, or Docker is stopped", status_command("docker.service")
@@ -168,7 +170,7 @@ def _check_container_health(
     comparison: HostStateChangesBuilder, key: str, was: ContainerState, now: ContainerState
 ) -> None:
     if now.status not in ("running", "restarting"):
-        _add_stopped_container(comparison, key, now)
+        _add_stopped_container(comparison, key, was, now)
         return
     fix = _log_command("docker", now.name)
     kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
@@ -202,34 +204,44 @@ def _add_unchecked_container(
 
 
 def _add_stopped_container(
-    comparison: HostStateChangesBuilder, key: str, now: ContainerState
+    comparison: HostStateChangesBuilder, key: str, was: ContainerState, now: ContainerState
 ) -> None:
     """Record a stopped container. One that has not run in this boot may still be started."""
     text = f"container {key} no longer runs: it is {now.status}"
     fix = _log_command("docker", now.name)
-    lacks_policy = now.restart in ("no", "on-failure")
+    starter = _starter_of(now.name, comparison.before)
+    lacks_policy = now.restart in ("no", "on-failure") and not starter
+    has_run = now.age_s is not None and now.age_s <= uptime_s(comparison.after)
+    if starter:
+        text, fix = f"{text}, and {starter} has not started it", comparison.log_command(starter)
     if lacks_policy:
         text += f", and its restart policy is `{now.restart}`"
-    has_run = now.age_s is not None and now.age_s <= uptime_s(comparison.after)
-    if lacks_policy:
-        fix = restart_policy_fix(key, now)
+        fix = missing_policy_fix(key, was, now, comparison.before)
         if has_run and comparison.rebooted:
             fix = fix.as_advice("it was started in this boot, so read its log first; then")
     was_skipped = comparison.rebooted and not has_run and now.has_start_error is False
     if was_skipped and (now.restart, now.status) == ("unless-stopped", "exited"):
         text += ", and Docker did not start it: `unless-stopped` skips a container after "
         text += "`docker stop`, or `docker kill` with any signal"
-        fix = restart_policy_fix(key, now, "always")
+        fix = restart_policy_fix(key, now, "always").as_advice("unless it was stopped on purpose")
     comparison.add_missing(
         "containers",
         text,
         fix,
         key,
         after=now.status,
-        final=now.status in ("exited", "dead") and (has_run or now.restart in _KEPT_RUNNING),
+        final=now.status in ("exited", "dead") and (has_run or now.restart in KEPT_RUNNING),
         ended_s=now.ended_s,
         fix_is_preventive=lacks_policy,
+        needs=(starter,) if starter else (),
     )
+
+
+def _starter_of(name: str, state: HostState) -> str:
+    """Return the active unit that has started a container, if there is one."""
+    systemd = state.units.value
+    unit = systemd.container_starters.get(name, "") if systemd else ""
+    return unit if systemd and unit in systemd.units and systemd.units[unit].is_up else ""
 
 
 def _compare_podman(

@@ -34,7 +34,7 @@ from blackstart.observe.hoststate.subjects.firewall_engines import (
 from blackstart.observe.hoststate.subjects.firewall_fixes import (
     DOCKER_RULES_ADVICE,
     docker_rules_cause_and_fix,
-    lost_rule_fix,
+    lost_rule_advice,
     opens_port,
     with_order_advice,
 )
@@ -191,7 +191,7 @@ def _compare_firewalls(
             comparison.add_warning("firewall", text, f"{chain}/{rule}", fix=fix, **about)
         else:
             text += ": no unit loads it at boot, or a later one erases it" * comparison.rebooted
-            fix = lost_rule_fix(old, new, chain, rule)
+            fix = lost_rule_advice(old, chain)
             fix = with_order_advice(fix, comparison.after) if comparison.rebooted else fix
             if (chain, rule) in of_docker and " raw " in chain:
                 fix = DOCKER_RULES_ADVICE
@@ -285,7 +285,7 @@ def _compare_effects(
             rf"\b{packet.port}\b|{re.escape(str(packet.source).rpartition('.')[0] or '::::')}"
         )
         opening = _opening_rules(missing, packet) if was == ACCEPT else []
-        fix = lost_rule_fix(old, new, *opening[0]) if opening else _LIST
+        fix = lost_rule_advice(old, opening[0][0]) if opening else _LIST
         for state, rules in (("is missing", missing), ("is new", added)):
             found = [rule for rule in rules if rule in opening]
             found += [it for it in rules if mention.search(it[1]) or len(missing + added) == 1]

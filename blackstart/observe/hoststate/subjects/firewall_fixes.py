@@ -1,27 +1,20 @@
-"""Suggest how to restore lost firewall rules: a fix through firewalld, and advice otherwise."""
+"""Advise how to restore lost firewall rules.
+
+None gets a fix: a rule that was added for an hour looks the same as one that was meant to last.
+"""
 
 from __future__ import annotations
 
 import re
 
 from blackstart.model.firewall.advice import save_chain_advice, with_interface_names
-from blackstart.model.repairs import firewalld
-from blackstart.model.results.fixes import Fix, is_repair
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.model import FirewallState, HostState
 
 DOCKER_RULES_ADVICE = "restart Docker, which stops its containers and recreates its rules"
 _MAX_LISTED_RULES = 8
 _MAY_FLUSH = re.compile(r".*(firewall|iptables|nft|netfilter|rc-local).*\.service")
 _PORTS = re.compile(r"dports? (\{[^}]*\}|\S+)")
-_ZONE_CHAIN = re.compile(r"(?:inet|ip) firewalld (?:filter_IN|nat_POST)_(?!policy_)(\S+)_allow")
-_MASQUERADE = re.compile(r'(meta nfproto ipv4 )?oifname != "lo" masquerade')
-_PLAIN_RULE = re.compile(
-    r"(ip6? saddr (?P<source>[\da-f.:/]+) )?(?P<protocol>tcp|udp) dport (?P<ports>[\d-]+)"
-    r"( ct state (\{[^}]*\}|\S+))? accept"
-)
-"""Matches a rule that depends only on the port and the source."""
-_RESTRICTS = re.compile(r"(?i)\b(drop|reject|goto)\b")
-"""Matches a rule that blocks clients, or assigns them to a zone."""
 
 
 def opens_port(rule: str, port: int, protocol: str) -> bool:
@@ -33,10 +26,14 @@ def opens_port(rule: str, port: int, protocol: str) -> bool:
     return any(int(low) <= port <= int(high or low) for low, high in ranges)
 
 
-def lost_rule_fix(old: FirewallState, new: FirewallState, chain: str, rule: str) -> Fix:
-    """Return the suggestion for a lost rule. A fix admits no more than the rule did."""
+def lost_rule_advice(old: FirewallState, chain: str) -> Fix:
+    """Return the advice for a lost rule of a chain."""
     if " firewalld " in chain or " filter IN_" in chain:
-        return _firewalld_fix(old, new, chain, rule)
+        return Fix.advice(
+            "the rule may have been temporary; if it was meant to last, add it to the permanent "
+            "configuration, together with any other missing rules and zones",
+            "firewall-cmd --list-all-zones",
+        )
     if " ufw" in chain:
         return Fix.advice(
             "add the missing rules to ufw in their former order", "ufw status verbose"
@@ -52,7 +49,7 @@ def lost_rule_fix(old: FirewallState, new: FirewallState, chain: str, rule: str)
 def with_order_advice(fix: Fix, after: HostState) -> Fix:
     """Add the units that may have erased a rule, if one of the owner's units ran before them."""
     systemd = after.units.value
-    if systemd is None or is_repair(fix):
+    if systemd is None:
         return fix
     ages = {
         name: age_s
@@ -67,23 +64,6 @@ def with_order_advice(fix: Fix, after: HostState) -> Fix:
     return fix.with_note(
         f"if {' or '.join(loaders)} already adds it, give that unit After={last}, which ran later"
     )
-
-
-def _firewalld_fix(old: FirewallState, new: FirewallState, chain: str, rule: str) -> Fix:
-    zone = _ZONE_CHAIN.fullmatch(chain)
-    has_lost_restriction = any(
-        _RESTRICTS.search(other) and other not in new.chains.get(name, ())
-        for name, rules in old.chains.items()
-        for other in rules
-    )
-    # A zone that has lost its interfaces has no chains, and then no rule would help.
-    if zone and chain.removesuffix("_allow") in new.chains and not has_lost_restriction:
-        if _MASQUERADE.fullmatch(rule):
-            return firewalld.masquerade(zone[1])
-        if plain := _PLAIN_RULE.fullmatch(rule):
-            return firewalld.open_port(zone[1], **plain.groupdict(""))
-    note = "add the missing rules and zones to the permanent configuration, all together"
-    return Fix.advice(note, "firewall-cmd --list-all-zones")
 
 
 def docker_rules_cause_and_fix(after: HostState) -> tuple[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drivers.sections import (
@@ -14,28 +14,22 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.linux.systemd import (
+    SIDE_EFFECT_PROPERTIES,
+    has_restart_side_effects,
     listed_units,
     parse_blocks,
     quote_units,
     relative_timer_interval,
 )
-from blackstart.model.hosts.units import is_named_timer
+from blackstart.model.hosts.units import expand_unit_specifiers, is_named_timer
 from blackstart.model.repairs.drop_ins import start_timer_at_boot
 from blackstart.model.repairs.units import (
     SETUP_COMMAND,
-    add_to_boot,
     as_user,
-    console_advice,
     enable_linger,
-    enable_units,
     sets_up_host,
-    start_units,
-    unmask_units,
 )
-from blackstart.model.results.fixes import (
-    Fix,
-    chain,
-)
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
@@ -44,11 +38,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.service_fixes import (
-    has_boot_settled,
-    is_ordinary_in,
-    system_units,
-)
+from blackstart.observe.hoststate.service_fixes import enable_fix, has_boot_settled, system_units
 from blackstart.observe.hoststate.storage.automounts import (
     add_failed_automount,
     is_retried_on_access,
@@ -70,11 +60,11 @@ from blackstart.observe.hoststate.timer_jobs import add_failed_job
 _SH = ShellScriptFile(__file__)
 _PROPERTIES = (
     "Id,Names,LoadState,ActiveState,SubState,UnitFileState,Type,Transient,Triggers,WantedBy,"
-    "RequiredBy,NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
+    "NRestarts,ActiveEnterTimestamp,ConditionResult,ConditionTimestampMonotonic,"
     "Requires,BindsTo,Listen,FragmentPath,LastTriggerUSecMonotonic,TimersCalendar,Job,"
     "ActiveEnterTimestampMonotonic,InactiveEnterTimestampMonotonic,"
     "InactiveExitTimestampMonotonic,Result,NextElapseUSecRealtime,NextElapseUSecMonotonic,"
-    "SourcePath,Restart,Before,TimersMonotonic"
+    f"SourcePath,Restart,Before,TimersMonotonic,{','.join(SIDE_EFFECT_PROPERTIES)}"
 )
 SESSIONS = re.compile(
     r"(user|user-runtime-dir|autovt|(serial-|container-)?getty|systemd-coredump)@.*"
@@ -84,6 +74,9 @@ SESSIONS = re.compile(
 )
 """Matches units of login sessions, single socket connections, snap revisions and faults."""
 _SERVICE_FILE = re.compile(r"/system/([^/ ]+\.service)")
+_CONTAINER_NAME = re.compile(r"/system/([^/ ]+\.service)[^:;]*:[^;]*?([\w%.-]+);")
+_NOT_LOADED = "not-loaded"
+"""The file state of a unit that systemd did not find, although its file exists now."""
 _ENABLED = ("enabled", "enabled-runtime", "generated")
 _BOOT_TARGETS = {"multi-user.target", "default.target", "sockets.target", "timers.target"}
 _ON_REQUEST = {"network-online.target", "time-sync.target", "time-set.target"}
@@ -134,14 +127,24 @@ def _read_clock(manager: Mapping[str, str], units: Sequence[Mapping[str, str]]) 
     return _HostTime(now, min(estimates, default=None))
 
 
-def _parse_unit(shown: Mapping[str, str], clock: _HostTime) -> SystemdUnit:
+def _file_state(shown: Mapping[str, str]) -> str:
+    if _is_absent(shown):
+        return _NOT_LOADED
+    return "transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", "")
+
+
+def _is_absent(shown: Mapping[str, str]) -> bool:
+    return (shown["LoadState"], shown["ActiveState"]) == ("not-found", "inactive")
+
+
+def _parse_unit(shown: Mapping[str, str], clock: _HostTime, last: Collection[str]) -> SystemdUnit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
     source = shown.get("SourcePath", "")
     return SystemdUnit(
         active=shown["ActiveState"],
         sub=shown["SubState"],
-        file="transient" if shown.get("Transient") == "yes" else shown.get("UnitFileState", ""),
+        file=_file_state(shown),
         type=shown.get("Type", ""),
         aliases=tuple(name for name in listed_units(shown, "Names") if name != shown["Id"]),
         triggers=listed_units(shown, "Triggers"),
@@ -161,6 +164,8 @@ def _parse_unit(shown: Mapping[str, str], clock: _HostTime) -> SystemdUnit:
         next_s=clock.next_s(shown),
         quadlet=source if source.endswith((".container", ".kube", ".pod")) else "",
         restart=shown.get("Restart", ""),
+        has_side_effects=shown["Id"].endswith(".service") and has_restart_side_effects(shown),
+        starts_last=shown["Id"] in last,
         interval=relative_timer_interval(shown),
         skipped=checked and shown.get("ConditionResult") == "no",
         is_invalid=shown["LoadState"] in ("bad-setting", "error"),
@@ -186,6 +191,13 @@ def _parse_setup_units(files: str, units: Sequence[Mapping[str, str]]) -> tuple[
     return tuple(sorted(names))
 
 
+def _parse_container_starters(matches: str) -> dict[str, str]:
+    """Map the names of containers to their units, from the matches of grep in the units' files."""
+    return {
+        expand_unit_specifiers(name, unit): unit for unit, name in _CONTAINER_NAME.findall(matches)
+    }
+
+
 def _parse_units(lines: Lines) -> SystemdState:
     manager, *shown = parse_blocks(lines)
     if not shown:
@@ -193,21 +205,24 @@ def _parse_units(lines: Lines) -> SystemdState:
     clock, state = _read_clock(manager, shown), manager["SystemState"]
     # systemd calls itself starting for as long as any job is queued, as in a restart loop.
     targets = [it["ActiveState"] for it in shown if it["Id"].endswith(".target")]
+    desktop = next((unit for unit in shown if unit["Id"] == "graphical.target"), {})
+    last, installed = listed_units(desktop, "Before"), {*manager.get("Files", "").split()}
     shown = [it for it in shown if not it["Id"].endswith(".target")]
     return SystemdState(
         state="running" if (state, targets) == ("starting", ["active"]) else state,
         started=manager.get("UserspaceTimestampMonotonic", ""),
         age_s=clock.age_s(manager, "Userspace") or 0,
-        installed=tuple(sorted({*manager.get("Files", "").split()})),
+        installed=tuple(sorted(installed)),
         first_boot_only=tuple(manager.get("FirstBootOnly", "").split()),
         stamped=tuple(manager.get("Stamped", "").split()),
         packages=_parse_packages(manager.get("Packages", "")),
         pre_start_units=tuple(_SERVICE_FILE.findall(manager.get("PreStartFiles", ""))),
+        container_starters=_parse_container_starters(manager.get("ContainerNames", "")),
         setup_units=_parse_setup_units(manager.get("SetupFiles", ""), shown),
         units={
-            it["Id"]: _parse_unit(it, clock)
-            for it in shown
-            if (it["LoadState"], it["ActiveState"]) != ("not-found", "inactive")
+            unit["Id"]: _parse_unit(unit, clock, last)
+            for unit in shown
+            if not _is_absent(unit) or unit["Id"] in installed
         },
     )
 
@@ -338,7 +353,7 @@ def _compare_units(
         elif now is None and installed and not after.booting and _starts_in_every_boot(was):
             # systemd keeps a unit loaded for as long as a loaded target wants it.
             text = f"{name} no longer runs: its unit file is no longer enabled"
-            fix = _enable_fix(comparison, name)
+            fix = enable_fix(comparison, name, was)
             comparison.add_missing("units", text, fix, name, final=True)
         elif lasting or not _is_unrequested(was, now):
             _add_inactive_unit(comparison, name, was, now, _disabled_starter(was, old, new))
@@ -368,18 +383,6 @@ def _disabled_starter(
     return was.wanted_by[0] if was.wanted_by and all(map(is_off, was.wanted_by)) else ""
 
 
-def _enable_fix(comparison: HostStateChangesBuilder, name: str, file_state: str = "") -> Fix:
-    """Return the fix that starts a unit now and at boot, given its ``UnitFileState``."""
-    if not is_ordinary_in(name, comparison.before, comparison.after):
-        actions = {"static": "add an [Install] section and enable", "masked": "unmask and enable"}
-        return console_advice(actions.get(file_state, "enable"), name)
-    if file_state == "static":
-        is_system_unit = name in system_units(comparison.before)
-        target = "multi-user.target" if is_system_unit else "default.target"
-        return chain(add_to_boot(name, target), start_units(name))
-    return chain(unmask_units(name) if file_state == "masked" else "", enable_units(name, now=True))
-
-
 def _add_inactive_unit(
     comparison: HostStateChangesBuilder,
     name: str,
@@ -391,18 +394,25 @@ def _add_inactive_unit(
     file = (now or was).file
     ended_s = now.ended_s if now else None
     is_final, is_preventive = ended_s is not None and name.endswith(".service"), True
-    if file == "static" and was.local and not was.wanted_by:
+    if file == _NOT_LOADED:
+        text = f"{name} no longer runs: its unit file could not be read when the boot began"
+        fix = Fix.advice(
+            "if this links to another file system, replace the link with a copy",
+            f"ls -l {shlex.quote(f'/etc/systemd/system/{name}')}",
+        )
+        is_preventive = False
+    elif file == "static" and was.local and not was.wanted_by:
         text = f"{name} no longer runs: its unit file has no [Install] section"
-        fix = _enable_fix(comparison, name, file)
+        fix = enable_fix(comparison, name, was, file)
     elif file == "generated" and was.quadlet and not (now or was).wanted_by:
         text, is_final = f"{name} no longer runs: {was.quadlet} has no WantedBy=", True
         fix = Fix.advice(f"add an [Install] section with WantedBy=default.target to {was.quadlet}")
     elif file in ("disabled", "masked") or (file == "enabled-runtime" and not (now or starter)):
         text, is_final = f"{name} no longer runs: its unit file is {file}", True
-        fix = _enable_fix(comparison, name, file)
+        fix = enable_fix(comparison, name, was, file)
     elif starter:
         text, is_final = f"{name} no longer runs: {starter} starts it, and is disabled", True
-        fix = _enable_fix(comparison, starter)
+        fix = enable_fix(comparison, starter, system_units(comparison.before).get(starter))
     else:
         text = f"{name} {'is no longer mounted' if name.endswith('.mount') else 'no longer runs'}"
         fix, is_preventive = status_command(name), False

@@ -22,7 +22,12 @@ printf 'SetupFiles=%s\n' "$({
             [ -f "$script" ] && grep -qsIE "^[^#]*($setup)" "$script" && printf '%s\n' "$file"
         done
 } | tr '\n' ' ')"
-printf 'PreStartFiles=%s\n' "$(grep -lsE '^ExecStartPre=[-+!@:]*([^ ]*sh( |$)|/(usr/local|etc|root|opt)/)' "$@" | tr '\n' ' ')"
+printf 'PreStartFiles=%s\n' "$(grep -sHE '^Exec(Condition|StartPre|StartPost|StopPost)=.' "$@" |
+    grep -vE '^[^=]*=[-+!@:]*(/usr)?(/bin/)?(sleep|test|true|mkdir)( |$)' | cut -d : -f 1 | tr '\n' ' ')"
+printf 'ContainerNames=%s\n' "$(grep -lsE '^Exec.*docker (container )?(run|create|start) ' "$@" |
+    while IFS= read -r file; do
+        grep -HoE -e '(--name[= ]+|docker (container )?start +(-[a-z-]+ +)*)"?[A-Za-z0-9%][A-Za-z0-9%_.-]*' "$file"
+    done | tr '\n' ';')"
 
 #: units
 [ -d /run/systemd/system ] || { echo Systemd=no; echo 'unknown the system does not run systemd'; exit 0; }

@@ -21,9 +21,10 @@ from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 from blackstart.verify.automation.watch.timing import format_time
 
-FORMAT = 5
+FORMAT = 6
 """Format 1 has no ``boots``. In format 2, findings have no ``origin``, ``path`` or ``services``.
 Format 3 has no ``obstacles``. In format 4, fixes are only text, and may be withdrawn.
+Format 5 lacks some fields of the hosts' states.
 """
 DIRECTORY = VERIFIED.parent / "watch"
 DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}

@@ -57,13 +57,14 @@ def podman(**fields):
 
 
 @pytest.mark.parametrize("ran_before", [False, True])
-def test_rival_on_a_port_is_disabled_only_if_it_did_not_run_before(ran_before):
+def test_owner_decides_which_of_two_services_gets_a_port(ran_before):
     rival = {"rival.service": unit()}
     had = port_of(APP) | units({APP: unit()} | (rival if ran_before else {}))
     has = port_of("rival.service") | units({APP: FAILED} | rival)
     loss = diagnose(had, has, "app: bind: Address already in use")
     assert "rival.service has taken port 80/tcp" in loss.reason
-    assert ("disable --now rival.service && " in loss.problem.fix) is not ran_before
+    assert loss.problem.fix.data.commands == ()
+    assert "port 80/tcp" in loss.problem.fix
 
 
 @pytest.mark.parametrize(
@@ -170,9 +171,9 @@ def test_lock_directory_needs_rmdir_and_the_lock_of_a_database_stays(tmp_path, n
         ({"user": "bob"}, "loginctl enable-linger bob"),
     ],
 )
-def test_podman_container_and_its_port_on_the_host_are_one_loss_with_a_fix(fields, part):
+def test_podman_container_and_its_port_on_the_host_are_one_loss_with_a_command(fields, part):
     fix = diagnose(*podman(**fields)).problem.fix
-    assert (part in fix, is_repair(fix)) == (True, True)
+    assert part in fix.data.command_line
 
 
 @pytest.mark.parametrize(("scripts", "end_s"), [([], 30), (["rc-local.service"], 300)])
@@ -185,7 +186,7 @@ def test_container_is_awaited_only_while_something_may_start_it(scripts, end_s):
     wait = HostRecoveryWaiter(
         reader, before, lambda now: assess("nas", before, now), policy, clock.monotonic
     )
-    wait.announce = lambda _, fix: announced.append((clock.now, is_repair(fix)))
+    wait.announce = lambda _, fix: announced.append((clock.now, "podman start" in fix))
     wait.run(clock.sleep, steps.append)
     assert (clock.now, announced) == (end_s, [] if scripts else [(3, True)])
     assert ("container web" in steps[-1]) is bool(scripts)
@@ -196,13 +197,6 @@ def test_cron_job_for_an_empty_directory_is_not_awaited(tmp_path):
     assert _does_nothing(entry)
     (tmp_path / "job").touch()
     assert not _does_nothing(entry)
-
-
-@pytest.mark.parametrize("rival", ["ssh.service", "systemd-resolved.service", "openvpn.service"])
-def test_rival_that_a_login_or_the_network_may_need_is_left_to_the_owner(rival):
-    has = port_of(rival) | units({APP: FAILED, rival: unit()})
-    loss = diagnose(port_of(APP), has, "app: bind: Address already in use")
-    assert loss.problem.fix.data.commands == ()
 
 
 def test_missing_file_does_not_prove_that_its_directory_is_missing():

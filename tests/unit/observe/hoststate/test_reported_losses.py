@@ -116,12 +116,12 @@ def test_restore_test_verdicts_do_not_depend_on_the_wording_of_problem_messages(
         assert backups.verdict(compared(original, copy, **options)) == expected, name
 
 
-def test_twin_suggests_add_wants_as_the_fix_for_a_stopped_static_unit():
+def test_twin_gives_only_advice_for_a_stopped_static_unit():
     before = with_nginx(twin_states.RUNNING, file="static", local=True)
     (loss,) = twin_states.baseline(before).compare(
         with_nginx(twin_states.DEAD, file="static", local=True)
     )[0]
-    assert loss.fix.startswith("systemctl add-wants")
+    assert loss.fix.startswith("systemctl cat nginx.service  # ")
 
 
 @pytest.mark.parametrize(

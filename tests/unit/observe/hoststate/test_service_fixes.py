@@ -7,11 +7,16 @@ import pytest
 
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.repairs.drop_ins import retry_start, start_after, wait_for_mounts
-from blackstart.model.repairs.units import SETUP_COMMAND, disable_units, is_ordinary
+from blackstart.model.repairs.units import SETUP_COMMAND, is_ordinary, restart_units
 from blackstart.model.results.fixes import Fix, for_pasting, label_of
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
-from blackstart.observe.hoststate.model import ContainerState, ScheduledJobFiles
+from blackstart.observe.hoststate.model import (
+    ContainerState,
+    ListeningPort,
+    ListeningPorts,
+    ScheduledJobFiles,
+)
 from blackstart.observe.hoststate.service_fixes import retry_fix
 from blackstart.observe.hoststate.subjects import units as units_topic
 from tests.support.states.host_states import state
@@ -21,6 +26,7 @@ from tests.support.states.subject_cases import boot, engines, parse, unit, units
 APP = "app.service"
 DISABLED = unit("inactive", "dead", "disabled")
 FAILED = unit("failed", "failed")
+PUBLISHED = {"80/tcp": (("0.0.0.0", 8080),)}
 
 
 def system_unit(name, now):
@@ -31,12 +37,13 @@ def user_unit(name, now):
     return tuple({"user_units": {"bob": parts["units"]}} for parts in system_unit(name, now))
 
 
-def docker(name, policy):
+def docker(name, policy, published=PUBLISHED):
     fields = {"name": name, "image": "web", "image_id": "1", "restart": policy}
-    return tuple(
+    had, has = (
         {"containers": {name: ContainerState(status=status, **fields)}}
         for status in ("running", "exited")
     )
+    return had | engines(**{name: {"published": published}}), has
 
 
 def podman(name, **fields):
@@ -60,8 +67,6 @@ LOSSES = {
     "failed user unit": ("inspect", lambda name: user_unit(f"{name}.service", FAILED)),
     "Docker without a policy": ("fix", lambda name: docker(name, "no")),
     "Docker with a policy": ("inspect", lambda name: docker(name, "always")),
-    "Podman": ("fix", lambda name: podman(name, restart="always")),
-    "rootless Podman": ("fix", lambda name: podman(name, restart="always", user="bob")),
     "log of rootless Podman": ("inspect", lambda name: podman(name, user="bob")),
 }
 
@@ -127,8 +132,8 @@ def test_disabled_setup_unit_and_its_trigger_get_no_command(name):
 @pytest.mark.parametrize(
     "name", ["ssh.service", "ssh.socket", "tailscaled.service", "user@0.service"]
 )
-def test_what_a_login_needs_is_neither_disabled_nor_delayed(name):
-    assert disable_units(name, now=True).data.commands == ()
+def test_what_a_login_needs_is_neither_restarted_nor_delayed(name):
+    assert restart_units(name).data.commands == ()
     assert start_after(name, "db.service", predecessors=()).data.commands == ()
 
 
@@ -176,18 +181,130 @@ def test_stored_command_for_a_crontab_is_not_printed():
     assert "chown" not in fix_of_loss(had, has)
 
 
-@pytest.mark.parametrize(
-    ("command", "is_retried"),
-    [("/bin/sleep 1", True), ("sh -c rotate", False), ("/opt/dump", False), ("/srv/dump", False)],
-)
-def test_retry_does_not_repeat_a_script_that_precedes_the_start(tmp_path, command, is_retried):
+def failed_app(tmp_path, setting="", *shown):
+    """Return systemd's state, as the script reads a failed unit whose file has this setting."""
     (tmp_path / "system").mkdir()
-    (tmp_path / "system" / APP).write_text(f"ExecStartPre={command}\n")
+    (tmp_path / "system" / APP).write_text(f"{setting}\n")
     script = ShellScriptFile(units_topic.__file__)(
         "setup_units", SETUP_COMMAND=shlex.quote(SETUP_COMMAND)
     ).replace("/etc/systemd", str(tmp_path))
     lines = subprocess.check_output(["sh", "-c", script], text=True).splitlines()
     lines += ["Now=1", "SystemState=running", "", f"Id={APP}", "LoadState=loaded"]
-    lines += ["ActiveState=failed", "SubState=failed", "Restart=no"]
-    before, after = state(**units({APP: unit()})), state(units=parse(units_topic.UNITS, *lines))
-    assert bool(retry_fix(APP, before, after).data.commands) is is_retried
+    lines += ["ActiveState=failed", "SubState=failed", "Restart=no", *shown]
+    return parse(units_topic.UNITS, *lines)
+
+
+def is_retried(systemd):
+    return bool(retry_fix(APP, state(**units({APP: unit()})), state(units=systemd)).data.commands)
+
+
+@pytest.mark.parametrize(
+    ("setting", "expected"),
+    [
+        ("ExecStartPre=/bin/sleep 1", True),
+        ("ExecStartPre=-/usr/bin/mkdir -p /run/app", True),
+        ("ExecStartPre=sh -c rotate", False),
+        ("ExecStartPre=/usr/bin/savelog /var/log/app", False),
+        ("ExecStartPre=/opt/bin/sleep", False),
+        ("ExecStopPost=/usr/bin/curl http://alerts.example/", False),
+    ],
+)
+def test_retry_does_not_repeat_a_command_around_the_start(tmp_path, setting, expected):
+    assert is_retried(failed_app(tmp_path, setting)) is expected
+
+
+def other_unit(name, *properties):
+    return (
+        "",
+        f"Id={name}",
+        "LoadState=loaded",
+        "ActiveState=inactive",
+        "SubState=dead",
+        *properties,
+    )
+
+
+@pytest.mark.parametrize(
+    ("shown", "expected"),
+    [
+        (("Conflicts=shutdown.target", "StartLimitAction=none", "OnFailure="), True),
+        (("OnFailure=alert@app.service",), False),
+        (("OnFailure=failure.target",), False),
+        (("StartLimitAction=reboot",), False),
+        (("FailureAction=poweroff",), False),
+        (("RequiredBy=import.service",), False),
+        (("Conflicts=standby.service",), False),
+        (other_unit("app.socket", f"Triggers={APP}"), True),
+        (other_unit("app.timer", f"Triggers={APP}"), False),
+        (other_unit("app.path", f"Triggers={APP}"), False),
+        (other_unit("migrate.service", "Type=oneshot", f"WantedBy={APP}"), False),
+    ],
+)
+def test_retry_is_advice_if_anything_may_depend_on_the_present_behaviour(tmp_path, shown, expected):
+    assert is_retried(failed_app(tmp_path, "", *shown)) is expected
+
+
+LISTENING = {"ports": ListeningPorts(listeners={"80/tcp": ListeningPort(unit=APP)})}
+
+
+@pytest.mark.parametrize(
+    ("was", "now", "ports", "label", "text"),
+    [
+        ({"file": "enabled"}, "disabled", {}, "fix", "enable --now"),
+        ({"file": "enabled"}, "masked", {}, "fix", "unmask"),
+        ({"file": "disabled"}, "disabled", LISTENING, "fix", "enable --now"),
+        ({"file": "disabled", "local": False}, "disabled", {}, "fix", "enable --now"),
+        ({"file": "disabled"}, "disabled", {}, "inspect", "meant to run at every boot: "),
+        ({"file": "masked"}, "masked", LISTENING, "inspect", "masked on purpose: "),
+        ({"file": "static"}, "static", LISTENING, "inspect", "[Install] section"),
+        ({"file": "disabled", "starts_last": True}, "disabled", LISTENING, "inspect", "cycle"),
+    ],
+)
+def test_unit_is_enabled_only_if_it_was_enabled_or_is_no_job(was, now, ports, label, text):
+    had = units({APP: unit(**{"local": True} | was)}) | ports
+    fix = fix_of_loss(had, units({APP: unit("inactive", "dead", now)}) | ports)
+    assert (label_of(fix), text in fix) == (label, True), fix
+
+
+def test_container_that_served_nothing_gets_its_restart_policy_only_as_advice():
+    fix = fix_of_loss(*docker("restore", "no", published={}))
+    assert label_of(fix) == "inspect"
+    assert fix.startswith("on nas: if it is meant to run at every boot: docker update")
+
+
+def test_container_gets_back_the_restart_policy_that_it_had():
+    had, has = docker("wiki", "always", published={})[0], docker("wiki", "no")[1]
+    assert fix_of_loss(had, has).data.command_line.startswith("docker update --restart always ")
+
+
+@pytest.mark.parametrize("user", ["", "bob"])
+def test_podmans_restart_service_is_advice_because_it_starts_stopped_containers(user):
+    fix = fix_of_loss(*podman("wiki", restart="always", user=user))
+    assert (label_of(fix), "enable podman-restart.service" in fix) == ("inspect", True)
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        ("/usr/bin/docker run --name wiki -e TOKEN=x web", "wiki"),
+        ('docker run -d \\\n  --name="%N" web', "app"),
+        ("/usr/bin/docker start -a wiki", "wiki"),
+    ],
+)
+def test_container_of_a_failed_unit_is_reported_with_that_unit(tmp_path, command, name):
+    systemd = failed_app(tmp_path, f"ExecStart={command}")
+    assert systemd.container_starters == {name: APP}
+
+    had, has = docker(name, "no")
+    had |= units({APP: unit()}, container_starters=systemd.container_starters)
+    fix = fix_of_loss(had, has | {"units": systemd})
+    assert fix.data.command_line == f"journalctl -b -n 50 -u {APP}"
+
+
+def test_unit_that_systemd_could_not_load_is_not_called_disabled():
+    lines = ("Now=1", "SystemState=running", f"Files={APP}", "", f"Id={APP}", "LoadState=not-found")
+    after = parse(units_topic.UNITS, *lines, "ActiveState=inactive", "SubState=dead")
+    before = state(**units({APP: unit(wanted_by=("multi-user.target",))}))
+    (loss,) = assess("nas", before, state(units=after)).losses
+    assert "could not be read when the boot began" in loss.reason
+    assert label_of(loss.problem.fix) == "inspect"

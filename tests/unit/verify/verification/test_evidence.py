@@ -90,12 +90,12 @@ def test_passing_check_closes_a_finding_only_if_the_affected_services_still_run(
 @pytest.mark.parametrize(
     ("item", "fix"),
     [
-        (A, "systemctl start a.service"),
+        (A, "start a.service again, once its mounts"),
         ("/srv", "/srv is not mounted"),
-        ("web", "docker start web"),
+        ("web", "start web again, once its mounts"),
     ],
 )
-def test_finding_for_a_vanished_service_suggests_the_command_that_starts_it(item, fix):
+def test_finding_for_a_vanished_service_advises_how_to_restore_it(item, fix):
     before = run(failure(item, claim="first"), failure(claim="second"), state=running(item))
     (result,) = recorded(before, run(PASSES)).findings[0].results
     assert (result.claim, result.fix) == ("first", Ending(f"{fix}..."))

@@ -88,7 +88,7 @@ def test_no_fix_is_proposed_between_containers_or_for_a_setup_unit():
     assert propose_fixes(home(setup_units={APP}), APP, REDIS, EXITED) == ()
 
 
-@pytest.mark.parametrize("field", ["oneshots", "pre_start_units"])
+@pytest.mark.parametrize("field", ["oneshots", "unsafe_to_retry"])
 def test_job_is_ordered_but_never_repeated(field):
     (fix,) = propose_fixes(home(**{field: {APP}}), APP, REDIS, EXITED)
     assert fix.command.data.kinds == ("start-after",)

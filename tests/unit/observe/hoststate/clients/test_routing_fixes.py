@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from blackstart.model.repairs.catalogue import kinds_of
 from blackstart.model.repairs.sysctl import persist_sysctl_fix
 from blackstart.model.results.fixes import is_repair, join_fixes
 from blackstart.observe.hoststate.agent.client_setup import dedicated_profile_type
@@ -19,6 +20,12 @@ NICS = {"192.0.2.10/24": "eth0", "10.9.0.10/24": "eth1", "2001:db8::10/64": "eth
 MAIN = {"dst": "default", "gateway": "192.0.2.1", "dev": "eth0", "metric": 100}
 BACKUP = {"dst": "default", "gateway": "10.9.0.1", "dev": "eth1", "metric": 200, "flags": []}
 RULE = {"priority": 70, "src": "10.9.0.10", "table": "7"}
+
+
+def has_command(advice):
+    """Return whether advice has a command. None is a fix, because a setting may be temporary."""
+    assert not is_repair(advice)
+    return bool(kinds_of(advice))
 
 
 def host(*ipv4, ipv6=(), rules=(), link=DEDICATED, dynamic=False):
@@ -65,21 +72,21 @@ def test_ipv6_route_keeps_its_family():
 )
 def test_unusual_route_gets_advice(change):
     (fix,) = fixes(host(BACKUP | change))
-    assert not is_repair(fix)
+    assert not has_command(fix)
 
 
 def test_route_of_an_earlier_format_gets_advice():
     (fix,) = fixes(host(BACKUP).model_copy(update={"routing_entries": {}}))
-    assert not is_repair(fix)
+    assert not has_command(fix)
 
 
 def test_policy_routing_gets_advice():
-    assert {*map(is_repair, fixes(host(BACKUP | {"table": "7"}, rules=[RULE])))} == {False}
+    assert {*map(has_command, fixes(host(BACKUP | {"table": "7"}, rules=[RULE])))} == {False}
 
 
 @pytest.mark.parametrize("address", ["2001:db8::53/64", "10.7.0.53/24"])
 def test_address_that_would_change_outgoing_traffic_gets_advice(address):
-    assert not is_repair(address_fix(host(), "eth1", address))
+    assert not has_command(address_fix(host(), "eth1", address))
 
 
 @pytest.mark.parametrize(
@@ -93,7 +100,7 @@ def test_address_that_would_change_outgoing_traffic_gets_advice(address):
 def test_only_a_dedicated_profile_is_changed(link):
     (route,) = fixes(host(BACKUP, link=link), link=link)
     address = address_fix(host(link=link), "eth0", "192.0.2.53/24")
-    assert not any(map(is_repair, (route, address, mtu_fix(host(link=link), {"eth0": 9000}))))
+    assert not any(map(has_command, (route, address, mtu_fix(host(link=link), {"eth0": 9000}))))
     assert "metric 200" in route
 
 
@@ -102,7 +109,7 @@ def test_only_a_dedicated_profile_is_changed(link):
     [("eth0", False, True), ("eth0", True, False), ("eth1", False, False)],
 )
 def test_address_does_not_compete_with_a_lease_or_another_nic(name, dynamic, expected):
-    assert is_repair(address_fix(host(dynamic=dynamic), name, "192.0.2.53/24")) is expected
+    assert has_command(address_fix(host(dynamic=dynamic), name, "192.0.2.53/24")) is expected
 
 
 @pytest.mark.parametrize(
@@ -132,7 +139,7 @@ def test_forwarding_is_not_restored_without_its_filter(keeps_filter):
     before = state(sysctls={"net/ipv4/ip_forward": "1"}, firewall=strict)
     firewall = strict if keeps_filter else FirewallState()
     after = state(sysctls={"net/ipv4/ip_forward": "0"}, firewall=firewall)
-    assert is_repair(compare(before, after).lost[-1].fix) is keeps_filter
+    assert has_command(compare(before, after).lost[-1].fix) is keeps_filter
 
 
 def test_line_that_saves_only_some_settings_is_not_a_fix():

@@ -1,4 +1,4 @@
-"""A port that a missing firewall rule has closed is one loss, with a fix for firewalld."""
+"""A port that a missing firewall rule has closed is one loss, with advice for its firewall."""
 
 import json
 from datetime import date
@@ -18,21 +18,16 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
 )
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
-from blackstart.observe.hoststate.subjects.firewall_fixes import lost_rule_fix, opens_port
+from blackstart.observe.hoststate.subjects.firewall_fixes import lost_rule_advice, opens_port
 from tests.support.checks.host_boots import well
 from tests.support.states.host_states import LISTENER, page, rules, state
 
 ZONE = "inet firewalld filter_IN_public"
 NAT_ZONE = "inet firewalld nat_POST_public"
-MASQUERADE = 'oifname != "lo" masquerade'
-HTTP = "-p tcp -m tcp --dport 80 -j ACCEPT"
 TRANSLATED = {"op": "in", "left": {"ct": {"key": "status"}}, "right": "dnat"}
 NOT_UNDERSTOOD = {"op": "==", "left": {"meta": {"key": "mark"}}, "right": 1}
 PORT = {"op": "==", "left": {"payload": {"protocol": "tcp", "field": "dport"}}, "right": 80}
-FIX = (
-    "firewall-cmd --permanent --add-port=80/tcp --zone=public && "
-    "firewall-cmd --add-port=80/tcp --zone=public"
-)
+ADVICE = lost_rule_advice(FirewallState(), ZONE)
 
 
 def host(*accepted, error=""):
@@ -68,10 +63,10 @@ def test_failed_request_and_missing_rule_are_one_loss(other):
     (loss,) = result.losses
     assert "`tcp dport 80 accept`" in loss.reason
     assert "no route to host" in loss.reason
-    assert (loss.problem.fix, result.warnings) == (FIX, ())
+    assert (loss.problem.fix, result.warnings) == (ADVICE, ())
 
 
-@pytest.mark.parametrize(("other", "fixes"), [(TRANSLATED, [FIX]), (NOT_UNDERSTOOD, [])])
+@pytest.mark.parametrize(("other", "fixes"), [(TRANSLATED, [ADVICE]), (NOT_UNDERSTOOD, [])])
 def test_without_a_failed_request_only_a_port_that_is_surely_closed_is_lost(other, fixes):
     result = assess("mon", host(other, PORT), host(other))
     assert [loss.problem.fix for loss in result.losses] == fixes
@@ -112,47 +107,20 @@ def test_rule_opens_a_port_by_its_number_and_protocol(rule, expected):
 
 
 @pytest.mark.parametrize(
-    ("chain", "rule", "start"),
+    ("chain", "command"),
     [
-        (f"{ZONE}_allow", "tcp dport 80 ct state { new, untracked } accept", FIX),
-        (
-            f"{ZONE}_allow",
-            "ip saddr 192.0.2.0/24 udp dport 80-90 accept",
-            "firewall-cmd --permanent --add-rich-rule='rule family=ipv4 "
-            "source address=192.0.2.0/24 port port=80-90 protocol=udp accept' --zone=public",
-        ),
-        (f"{ZONE}_allow", "ip daddr 192.0.2.9 tcp dport 80 accept", "firewall-cmd --list-all"),
-        ("inet firewalld filter_IN_gone_allow", "tcp dport 80 accept", "firewall-cmd --list-all"),
-        (f"{ZONE}_deny", "tcp dport 22 drop", "firewall-cmd --list-all"),
-        (f"{NAT_ZONE}_allow", MASQUERADE, "firewall-cmd --permanent --add-masquerade"),
-        (f"{NAT_ZONE}_allow", f"ip saddr 10.8.0.0/24 {MASQUERADE}", "firewall-cmd --list-all"),
-        ("inet own in", "tcp dport 80 accept", "nft list ruleset  #"),
-        ("iptables filter INPUT", HTTP, "iptables-save  #"),
-        ("iptables nat POSTROUTING", "-j MASQUERADE", "iptables-save  #"),
-        ("iptables filter ufw-user-input", HTTP, "ufw status verbose  #"),
+        (f"{ZONE}_allow", "firewall-cmd --list-all-zones"),
+        (f"{NAT_ZONE}_allow", "firewall-cmd --list-all-zones"),
+        ("inet own in", "nft list ruleset"),
+        ("iptables filter INPUT", "iptables-save"),
+        ("iptables nat POSTROUTING", "iptables-save"),
+        ("iptables filter ufw-user-input", "ufw status verbose"),
     ],
 )
-def test_only_firewalld_gets_a_fix_and_it_admits_no_other_client(chain, rule, start):
-    new = FirewallState(chains={ZONE: (), NAT_ZONE: ()})
-    fix = lost_rule_fix(FirewallState(chains={chain: (rule,)}), new, chain, rule)
-    assert fix.startswith(start)
-    assert is_repair(fix) is ("--permanent" in start)
-
-
-@pytest.mark.parametrize(
-    ("chain", "rule"), [(f"{ZONE}_allow", "tcp dport 80 accept"), (f"{NAT_ZONE}_allow", MASQUERADE)]
-)
-@pytest.mark.parametrize(
-    "exception",
-    [
-        {f"{ZONE}_deny": ("ip saddr 10.0.0.0/8 drop",)},
-        {"iptables filter guests": ("-s 10.0.0.0/8 -j DROP",)},
-    ],
-)
-def test_rule_is_not_restored_without_its_lost_exception(chain, rule, exception):
-    old = FirewallState(chains={chain: (rule,), **exception})
-    new = FirewallState(chains={ZONE: (), NAT_ZONE: ()})
-    assert not is_repair(lost_rule_fix(old, new, chain, rule))
+def test_lost_rule_gets_a_command_that_only_lists_the_rules(chain, command):
+    advice = lost_rule_advice(FirewallState(chains={chain: ("tcp dport 80 accept",)}), chain)
+    assert advice.data.command_line == command
+    assert not is_repair(advice)
 
 
 def test_lost_rules_of_a_chain_share_advice_that_keeps_their_order():

@@ -1,0 +1,33 @@
+"""Look up the kinds of change that a fix makes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import cache
+from importlib import import_module
+from pkgutil import iter_modules
+
+from blackstart.model import repairs
+from blackstart.model.repairs.kind import FixKind
+from blackstart.model.results.fixes import Fix
+
+
+@cache
+def kinds_by_name() -> Mapping[str, FixKind]:
+    """Return every kind that a module of this package declares."""
+    names = (f"{repairs.__name__}.{module.name}" for module in iter_modules(repairs.__path__))
+    values = (value for name in names for value in vars(import_module(name)).values())
+    return {value.name: value for value in values if isinstance(value, FixKind)}
+
+
+def kinds_of(fix: str) -> list[FixKind]:
+    """Return the kinds of a fix. Plain text has none, and a stored fix may name a removed one."""
+    names = fix.data.kinds if isinstance(fix, Fix) else ()
+    return [kinds_by_name()[name] for name in names if name in kinds_by_name()]
+
+
+def assumptions_and_undo(fix: str) -> Iterator[tuple[str, str]]:
+    """Yield a label and a text for each assumption of a fix, and for each step that undoes it."""
+    kinds = kinds_of(fix)
+    yield from (("assumes", text) for text in dict.fromkeys(kind.assumes for kind in kinds))
+    yield from (("undo", text) for text in dict.fromkeys(kind.undo for kind in reversed(kinds)))
