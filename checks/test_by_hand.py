@@ -470,8 +470,8 @@ def test_firewall_lets_the_same_in(host: str, host_boot_facts: BootFactsByHost) 
         "firewalld allows these only until the next boot: "
         f"{', '.join(it.partition('--add-')[2] for it in opened)}",
         fix=Fix.advice(
-            "add them to the permanent configuration of their zones, together with any unsaved "
-            "rule, source or interface that restricts them",
+            "unless they are meant to be temporary, add them to the permanent configuration of "
+            "their zones, together with any unsaved rule, source or interface that restricts them",
             "firewall-cmd --list-all-zones",
         ),
     )

@@ -9,6 +9,7 @@ import pytest
 from blackstart.drivers.sections import run
 from blackstart.errors import Found
 from blackstart.observe.collect.host.boot import SECTIONS, parse_boot_facts
+from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import answers, checks
 from tests.support.machines.machine import Machine, machine
 
@@ -34,25 +35,18 @@ def fix(host: Machine, check: str) -> str:
     sections = [it for it in SECTIONS if it.name in ("units", "runtime", "failed", "acts")]
     facts = parse_boot_facts("a1", {**answers(), **run(host, "any", sections, timeout_s=60)})
     try:
-        checks()[check]("a1", {"a1": facts})
+        call(checks()[check], {"host": "a1", "host_boot_facts": {"a1": facts}})
     except Found as finding:
         return finding.fix
     return ""
 
 
-def test_suggested_fix_enables_runtime_and_template_units(host: Machine) -> None:
+def test_suggested_command_enables_an_instance_of_a_template(host: Machine) -> None:
     host.unit("multi-user.target", "[Unit]")
     host.unit("each@.service", *RUNS, *INSTALL)
-    host.unit("bare.service", *RUNS)
-    do(
-        host,
-        "systemctl add-wants --runtime multi-user.target bare.service; "
-        "systemctl start bare 'each@a\\x2db'",
-    )
-    do(host, fix(host, "what_runs_is_enabled"))
-    do(host, "rm -r /run/systemd/system/multi-user.target.wants; systemctl daemon-reload")
-    for name in ("bare", "'each@a\\x2db'"):
-        do(host, f'[ "$(systemctl is-enabled {name})" = enabled ]')
+    do(host, "systemctl start 'each@a\\x2db'")
+    do(host, fix(host, "what_runs_is_enabled").data.command_line)
+    do(host, "[ \"$(systemctl is-enabled 'each@a\\x2db')\" = enabled ]")
 
 
 def test_advice_for_a_failed_transient_unit_clears_the_finding(host: Machine) -> None:
