@@ -203,6 +203,12 @@ class DeadManTimerControl(Protocol):
         not answer.
         """
 
+    def fire(self, deadman: DeadManTimer) -> None:
+        """Make a dead-man timer undo its fault now. Raises ``DriverError``."""
+
+    def storage_problems(self, host: str) -> tuple[str, ...]:
+        """Describe why a host could not store a dead-man timer. Raises ``DriverError``."""
+
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         """Remove a dead-man timer and return any leftovers. Raises ``DriverError``."""
 

@@ -168,7 +168,8 @@ class ServiceDrillsPlugin:
         self, fault: str, selection: _ServiceSelection, names: tuple[str, ...]
     ) -> None:
         """Apply each name of ``--set`` to the hosts that run it and, if any does, that allow it."""
-        from blackstart.observe.services.choice import choose, missing_consent
+        from blackstart.observe.services.choice import choose
+        from blackstart.observe.services.consent import missing_consent
 
         kept: set[ServiceTarget] = set()
         for name in names:

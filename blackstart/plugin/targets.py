@@ -128,18 +128,15 @@ def _cluster_members(inventory: Inventory) -> list[str]:
 
 
 def _corosync_nodes(inventory: Inventory) -> list[str]:
-    """List the nodes that run corosync, which a standalone Proxmox VE node does not."""
-    members = _cluster_members(inventory)
-    return members if len(members) > 1 else []
+    from blackstart.observe.services.roles import corosync_nodes
+
+    return corosync_nodes(inventory)
 
 
 def _standalone_hypervisors(inventory: Inventory) -> list[str]:
-    members = _cluster_members(inventory)
-    return [
-        name
-        for name, node in inventory.nodes.items()
-        if node.role == "hypervisor" and node.api in (None, "libvirt") and name not in members
-    ]
+    from blackstart.observe.services.roles import standalone_hypervisors
+
+    return standalone_hypervisors(inventory)
 
 
 def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:

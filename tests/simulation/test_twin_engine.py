@@ -34,7 +34,7 @@ STOP = stop_service("box", "docker.service")
 NO_UNDO = SimulatedFailures(undo_swallowed=frozenset({"start-unit"}), deadman_idle=True)
 KEPT_GUARDS = {
     *("guest-identity", "healthy", "quorum", "redundancy", "survivor-memory"),
-    *("guest-locks", "leftovers", "drift", "never-down"),
+    *("guest-locks", "leftovers", "dead-man", "drift", "never-down"),
 }
 
 

@@ -28,6 +28,7 @@ from blackstart.drills.engine.dhcp_servers import (
     restarts_dhcp_or_maas,
     with_compared_offers,
 )
+from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
@@ -45,7 +46,7 @@ from blackstart.drills.engine.preflight import (
 from blackstart.drills.engine.reminder import MessageThrottle, describe_wait_condition
 from blackstart.drills.engine.resolver_probes import DnsOutageTimer
 from blackstart.drills.engine.rollback import FaultRollbackRunner
-from blackstart.drills.engine.scenario_errors import judge_error
+from blackstart.drills.engine.scenario_errors import is_failure, judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import (
@@ -94,8 +95,6 @@ from blackstart.pace import normal_timeouts, paced
 from blackstart.runtime.invocation import blackstart_command
 
 NOTE = "scenario.note"
-HOLD_SLACK_S = 1.0
-"""Lets a scenario hold a fault for exactly its ``max_duration``."""
 TWIN_GRACE_S = paced(90.0)
 """Added to each budget on twins, so that a tight objective does not fail a slow copy."""
 
@@ -136,7 +135,7 @@ class DrillExecutor:
         self._hold_s = admitted.hold_s
         self._began_at = 0.0
         self._active_at = 0.0
-        self._block_began_at = 0.0
+        self._limit = FaultDurationLimit(site, admitted.plan, clock.inner)
         self._began_wall = 0.0
         self._reverted_at = 0.0
         self._ended_at = 0.0
@@ -196,8 +195,8 @@ class DrillExecutor:
             if isinstance(proof, PowerCutConfirmation):
                 self._off_s = proof.off_s
             if isinstance(proof, PowerCutConfirmation) and proof.reason is not None:
-                is_failure = proof.reason.verdict == Verdict.FAIL
-                record = self._log.record_failure if is_failure else self._log.record_unproven
+                has_failed = proof.reason.verdict == Verdict.FAIL
+                record = self._log.record_failure if has_failed else self._log.record_unproven
                 record(proof.reason, plan.target, proof.detail)
             elif not proof.holds:
                 start = (
@@ -219,7 +218,7 @@ class DrillExecutor:
                 # A server that is yet to restart would answer from its old state.
                 if not isinstance(fault, SelfHealingFault) or self._judge_healing(fault):
                     self._follow_ups.inject(self._watch.session, active_at, self._arm_deadman)
-        self._block_began_at = self._clock.monotonic()
+        self._limit.start()
 
     def note_block_after_boot(self) -> None:
         """Say so if a reboot has already ended, because the block cannot see its outage."""
@@ -244,6 +243,7 @@ class DrillExecutor:
     def _abort_conditions(self, plan: FaultPlan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
         conditions = [self._halted, self._recorded, self._consoles.abort_if_boot_stuck]
+        conditions.append(self._limit.abort_if_exceeded)
         # A cold start takes everything down on purpose, with the consent of every machine.
         spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
         for name, declared in spared.items():
@@ -259,33 +259,18 @@ class DrillExecutor:
 
     def hold(self, seconds: float) -> None:
         """Keep the fault active for this many seconds. Raises ``DrillAborted``."""
-        if seconds > self._consented_time_left_s():
-            raise self._beyond_consent()
+        if seconds > self._limit.remaining_s():
+            raise self._limit.error()
         with self._log.phase("hold", f"{seconds:.0f} s"):
             self._clock.sleep(seconds)
 
     def hold_for_duration(self) -> None:
         """Keep an effective fault active for the rest of its duration. Raises ``DrillAborted``."""
+        self._limit.stop()
         left_s = self._active_at + self._hold_s - self._clock.monotonic()
         if left_s > 0 and not self._log.verdicts:
             with self._log.phase("hold", f"{left_s:.0f} s"):
                 self._clock.sleep(left_s)
-
-    def _consented_time_left_s(self) -> float:
-        """Return the seconds that are left of the ``max_duration`` in the target's consent."""
-        consent = self._site.inventory.may_break(self._plan.target).get(self._plan.fault)
-        if consent is None or consent.max_duration is None:
-            return math.inf
-        ends_at = self._block_began_at + consent.max_duration + HOLD_SLACK_S
-        return ends_at - self._clock.monotonic()
-
-    def _beyond_consent(self) -> DrillAborted:
-        target = self._plan.target
-        reason = (
-            f"the scenario would keep {self._plan.fault} active for longer than {target} allows; "
-            "raise `max_duration:` in its consent"
-        )
-        return DrillAborted(EngineVerdictReason.SCENARIO, target, reason)
 
     def check_fault_still_active(self) -> None:
         """At the end of the ``fault`` block, check that the fault was still active.
@@ -356,7 +341,9 @@ class DrillExecutor:
 
     def record_error(self, error: BaseException) -> None:
         """Store an error raised during the fault, to be reported after the undo is sent."""
-        self._errors.append(error)
+        # An assertion may have failed only because the limit has ended the fault.
+        is_void = self._limit.is_exceeded and is_failure(error)
+        self._errors.append(self._limit.error() if is_void else error)
 
     def _report_errors(self) -> None:
         """Turn the stored errors into judgements, so that the drill cannot pass."""
@@ -375,6 +362,7 @@ class DrillExecutor:
         """
         plan, log = self._plan, self._log
         log.rolling_back = True
+        self._limit.stop()
         rollback = FaultRollbackRunner(self._site, log, log.note)
         # The dead-man timer is renewed until the end, but nothing may abort a revert.
         with self._clock.watching_abort_conditions():
@@ -444,8 +432,8 @@ class DrillExecutor:
         def poll() -> bool | None:
             if call_condition(over):
                 return True
-            if self._consented_time_left_s() < 0:
-                raise self._beyond_consent()
+            if self._limit.remaining_s() < 0:
+                raise self._limit.error()
             remind(
                 ProgressMessage(
                     f"still waiting for {describe_wait_condition(over)}",

@@ -20,7 +20,7 @@ from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.parameters import Value
-from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.service_target import ServiceTarget, service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
 from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
@@ -103,12 +103,28 @@ class FaultPlan:
         return frozenset({*(str(change["unit"]) for change in changes if "unit" in change), *along})
 
     @property
+    def named_service(self) -> ServiceTarget | None:
+        """The service of a fault that always needs ``units:``, such as ``kill_unit``."""
+        parameter = self.parameters.get(SERVICE)
+        return ServiceTarget(self.target, **parameter) if parameter else None
+
+    @property
+    def targeted_services(self) -> tuple[str, ...]:
+        """The keys of the units and containers that the fault itself stops, restarts or kills."""
+        changes = self.parameters.get("changes", ())
+        keys = [self.named_service.key] if self.named_service else []
+        keys += (change["unit"] for change in changes if "unit" in change)
+        keys += (
+            service_key(change["container"], "docker")
+            for change in changes
+            if "container" in change
+        )
+        return tuple(dict.fromkeys(keys))
+
+    @property
     def stopped_services(self) -> frozenset[str]:
         """The keys of a service fault's target, and of everything that goes down with it."""
-        keys = {*self.stopped_units, *self.parameters.get(AFFECTED, ())}
-        if SERVICE in self.parameters:
-            keys.add(ServiceTarget(self.target, **self.parameters[SERVICE]).key)
-        return frozenset(keys)
+        return self.stopped_units.union(self.targeted_services, self.parameters.get(AFFECTED, ()))
 
 
 ONLY_BY_NAME = "only_by_name"

@@ -20,7 +20,7 @@ from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.parameters import STORAGE_DELAY_S, Value, number
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.pace import paced
@@ -366,6 +366,8 @@ def manual_power_on_command(inventory: Inventory, host: str) -> str:
     return "  # or: ".join(known) or f"# press the power button of {host}"
 
 
-def cold_start(site: str, *, off_s: float = 30.0, nas_later_s: float = 120.0) -> ColdStartFault:
+def cold_start(
+    site: str, *, off_s: float = 30.0, nas_later_s: float = STORAGE_DELAY_S
+) -> ColdStartFault:
     """Cut the power of a whole site for ``off_s`` seconds, and of its storage for longer."""
     return ColdStartFault(site, off_s, nas_later_s)

@@ -16,22 +16,12 @@ from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
-from blackstart.model.hosts.service_units import MAAS_CONTROLLERS, MAAS_SNAP
+from blackstart.model.hosts.service_units import MAAS_DEB_UNITS, MAAS_SNAP
 from blackstart.observe.hoststate.logs import best_line, clean_lines, messages
 from blackstart.pace import paced
 
-MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")
 SNAP_START_S = paced(20.0)
 """Seconds for which each of the three attempts of a revert waits for the snap's daemons."""
-MAAS_AGENT = "maas-agent.service"
-MAAS_DEB_UNITS = (
-    *MAAS_DHCP,
-    MAAS_AGENT,
-    *("named.service", "maas-http.service", "maas-proxy.service", "maas-syslog.service"),
-    *("maas-temporal.service", "maas-temporal-worker.service", "maas-apiserver.service"),
-    *MAAS_CONTROLLERS,
-)
-"""The units of MAAS's deb packages. The controllers are last, because they start the others."""
 
 LIST_SNAP_DAEMONS = (
     "processes=$(ps -eww -o unit:64= -o pid= -o args=) && printf '%s\\n' \"$processes\" | awk '"

@@ -476,6 +476,15 @@ class MemoryPressureFault(_MemoryFault):
         )
 
 
+def fills_all_memory(plan: FaultPlan) -> bool:
+    """Return whether a plan fills memory until the kernel kills a victim of its own choice."""
+    starts_victims = any(
+        isinstance(step, StartGuestStep | StartKilledServicesStep)
+        for step in map(unwrap, plan.undo)
+    )
+    return plan.fault == NAME and starts_victims
+
+
 def _fill_timeout_s(mib: int) -> float:
     return min(BITE_BASE_S + mib / SLOWEST_FILL_MIB_S, float(FILL_BOUND_S))
 

@@ -21,7 +21,7 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import undo_of
-from blackstart.model.faults.deadman import FIRED
+from blackstart.model.faults.deadman import FIRED, NOT_RENEWED
 from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
@@ -50,6 +50,8 @@ def run_guarded(
     result = site.runner.run(host, plan.deadman.guarding(command), timeout_s=timeout_s)
     if result.exit_code == FIRED:
         raise Rejected(f"{host}: the dead-man timer has fired too early")
+    if result.exit_code == NOT_RENEWED:
+        raise Rejected(plan.deadman.describe_unwritten_lease())
     if not result.ok:
         reason = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
         raise Rejected(f"{host}: {what} failed: {reason}")

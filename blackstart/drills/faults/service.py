@@ -18,8 +18,6 @@ from blackstart.drills.faults.base import (
     poll_until_proven,
 )
 from blackstart.drills.faults.daemons import (
-    MAAS_AGENT,
-    MAAS_DHCP,
     DaemonState,
     logged_error,
     read_daemons,
@@ -38,6 +36,8 @@ from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hosts.service_units import (
     DHCP_SERVER_UNITS,
     LIBVIRT_UNITS,
+    MAAS_AGENT,
+    MAAS_DHCP,
     MAAS_SNAP,
     MAAS_UNITS,
 )

@@ -1,6 +1,6 @@
 """The functions that restart, stop or kill the unit or container of a ``ServiceTarget``.
 
-Unlike ``restart_service`` and its siblings, they need ``units:`` in the host's consent.
+Unlike ``restart_service`` and its siblings, they are refused by a consent without ``units:``.
 """
 
 from __future__ import annotations

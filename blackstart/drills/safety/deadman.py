@@ -20,6 +20,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import (
     FIRED,
     HOME,
+    NOT_RENEWED,
     RUN,
     START_RECORDS,
     UNIT_PREFIX,
@@ -39,6 +40,25 @@ LOG_TIMEOUT_S = 5
 COMMAND_TIMEOUT_S = paced(20.0)
 RELOAD_TIMEOUT_S = paced(60.0)
 """Timeout for commands that may reload systemd, which can take over 20 s on a loaded host."""
+MIN_FREE_KIB = 256
+MIN_FREE_INODES = 16
+STORAGE_TEST = """\
+for path in {paths}; do
+  while [ ! -d "$path" ]; do path=$(dirname "$path"); done
+  usage=$(stat -f -c '%b %f %S %c %d' "$path") || exit
+  set -- $usage
+  if [ ! -w "$path" ]; then echo "$path is not writable; see: findmnt -T $path"
+  elif [ "$1" -gt 0 ] && [ "$(($2 * $3 / 1024))" -lt {kib} ]; then
+    echo "$path is full; free some space there"
+  elif [ "$4" -gt 0 ] && [ "$5" -lt {inodes} ]; then
+    echo "$path has no free inodes; remove some files there"
+  fi
+done
+"""
+"""The script that prints why a timer's directories could not take its files, without writing.
+
+A file system without a limit reports a total of 0. Root may also use the reserved blocks.
+"""
 CHECK = """\
 #!/bin/sh
 run={run}
@@ -106,14 +126,14 @@ class DeadManTimerDriver:
         lines = ["set -eu", "umask 077", f"mkdir -p {deadman.persistent_directory} {deadman.run}"]
         lines.append(f"rm -rf {START_RECORDS}")
         for path, content in deadman_files(deadman, here).items():
-            lines.append(f"printf %s {shlex.quote(content)} >{path}")
+            lines.append(_checked_write(f"printf %s {shlex.quote(content)} >{path}", path))
         lines += [
             f"chmod 0644 {UNITS}/{timer} {UNITS}/{deadman.unit}.service",
             f"mkdir -p -m 0755 {WANTS}",
             f"ln -sf ../{timer} {WANTS}/{timer}",
             # The timer must start by itself after a power cut, so the link must be on disk too.
             f"sync -f {deadman.persistent_directory} {UNITS}",
-            deadman.renewal_command(),
+            _checked_write(deadman.renewal_command(), deadman.run),
             # systemd finds a new unit without a reload. A reload takes a busy hypervisor many
             # seconds, and applies unit files that its owner has edited and not yet loaded.
             f"systemctl start {timer} || {{ systemctl daemon-reload; systemctl start {timer}; }}",
@@ -123,8 +143,18 @@ class DeadManTimerDriver:
         script = "\n".join([*lines, ""])
         result = self.runner.run(deadman.host, "sh -s", timeout_s=RELOAD_TIMEOUT_S, stdin=script)
         if not result.ok or "armed" not in result.stdout:
-            said = result.stderr.strip()
-            raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {said}")
+            error = " ".join(result.stderr.split())
+            raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {error}")
+
+    def storage_problems(self, host: str) -> tuple[str, ...]:
+        """Describe why a host could not store a dead-man timer. Raises ``DriverError``."""
+        script = STORAGE_TEST.format(
+            paths=f"{RUN} {HOME} {UNITS}", kib=MIN_FREE_KIB, inodes=MIN_FREE_INODES
+        )
+        result = self.runner.run(host, "sh -s", timeout_s=COMMAND_TIMEOUT_S, stdin=script)
+        if not result.ok:
+            raise Rejected(f"{host}: could not read the free space: {result.stderr.strip()}")
+        return tuple(result.stdout.splitlines())
 
     def renew(self, deadman: DeadManTimer) -> None:
         """Renew a dead-man timer's lease.
@@ -137,9 +167,19 @@ class DeadManTimerDriver:
         )
         if result.exit_code == FIRED:
             raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
+        if result.exit_code == NOT_RENEWED:
+            raise DriverError(deadman.describe_unwritten_lease())
         if not result.ok:
-            said = result.stderr.strip() or f"exit {result.exit_code}"
-            raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {said}")
+            error = result.stderr.strip() or f"exit {result.exit_code}"
+            raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {error}")
+
+    def fire(self, deadman: DeadManTimer) -> None:
+        """Make a dead-man timer undo its fault at its next check. Raises ``DriverError``."""
+        command = f"[ ! -d {deadman.run} ] || touch {deadman.run}/fired"
+        result = self.runner.run(deadman.host, command, timeout_s=COMMAND_TIMEOUT_S)
+        if not result.ok:
+            error = result.stderr.strip()
+            raise Rejected(f"{deadman.host}: the dead-man timer could not be fired: {error}")
 
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         """Remove a dead-man timer after a confirmed revert, and return any files or units left.
@@ -168,6 +208,14 @@ class DeadManTimerDriver:
         if not result.ok:
             raise Rejected(f"{host}: could not check for dead-man timers: {result.stderr.strip()}")
         return tuple(result.stdout.split())
+
+
+def _checked_write(command: str, path: str) -> str:
+    """Return a command that ends the script, and names ``path``, if it fails.
+
+    ``set -e`` ignores a failure within an AND list, and the shell's own message names no file.
+    """
+    return f"{{ {command}; }} || {{ echo 'could not write to {path}' >&2; exit 1; }}"
 
 
 def deadman_files(deadman: DeadManTimer, actions: Sequence[UndoStep]) -> dict[str, str]:
@@ -242,6 +290,8 @@ class DeadManTimerRenewer:
     _fired: str | None = None
     _hung: bool = False
     _failed: bool = False
+    _error: str = ""
+    """The error of the last renewal, until one succeeds."""
     _renewed_at: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -264,11 +314,12 @@ class DeadManTimerRenewer:
         try:
             self.deadmen.renew(self.deadman)
         except Rejected as error:
-            self._fired = str(error)
-        except DriverError:
-            self._failed = True
+            cause = f", after its renewal failed ({self._error})" if self._error else ""
+            self._fired = f"{error}{cause}"
+        except DriverError as error:
+            self._failed, self._error = True, str(error)
         else:
-            self._renewed_at, self._hung = asked_at, False
+            self._renewed_at, self._hung, self._error = asked_at, False, ""
 
     def retry(self) -> None:
         """Repeat a failed renewal, because a host that is out of memory answers only at times."""
@@ -283,7 +334,8 @@ class DeadManTimerRenewer:
         if silent <= self.deadman.lease_s:
             return None
         cause = "the drill hung" if self._hung else "the renewals failed"
+        detail = f" ({self._error})" if self._error else ""
         return (
             f"the dead-man timer on {self.deadman.host} was not renewed for {silent:.0f} s "
-            f"because {cause}, so it has presumably undone the fault"
+            f"because {cause}, so it has presumably undone the fault{detail}"
         )

@@ -37,6 +37,7 @@ from blackstart.drills.safety.guards.consent import (
     SiteArmedGuard,
     TargetConsentGuard,
 )
+from blackstart.drills.safety.guards.deadman import DeadManStorageGuard
 from blackstart.drills.safety.guards.etc_pve import EtcPveBackupGuard
 from blackstart.drills.safety.guards.identity import GuestIdsMatchGuard
 from blackstart.drills.safety.guards.maas_config import MaasConfigurationGuard
@@ -87,6 +88,7 @@ GUARDS: tuple[SafetyGuard, ...] = (
     UpsOnMainsGuard(),
     UndeclaredGuestsGuard(GuestsUnlockedGuard()),
     NoLeftoverTimersGuard(),
+    DeadManStorageGuard(),
     NoReplayDriftGuard(),
     PowerControlGuard(),
     PowerOnGuaranteedGuard(),

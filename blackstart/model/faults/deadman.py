@@ -63,6 +63,13 @@ class DeadManTimer:
             f">{self.run}/lease.$$ && mv {self.run}/lease.$$ {self.run}/lease"
         )
 
+    def describe_unwritten_lease(self) -> str:
+        """Return the error message for the exit code ``NOT_RENEWED``."""
+        return (
+            f"{self.host}: the dead-man timer could not be renewed, because {RUN} is full or "
+            "read-only"
+        )
+
     def guarding(self, command: str) -> str:
         """Wrap ``command`` so that it runs only if the dead-man timer is still armed.
 

@@ -120,6 +120,8 @@ LOAD_DURATION = FaultParameter("duration", "duration", "max_duration", 1, 3000)
 """The duration of a load, which systemd stops after an hour in any case."""
 POWER_DURATION = FaultParameter("duration", "duration", "max_duration", 10, 900)
 """The time without power. A power supply must drain before the firmware notices a loss."""
+STORAGE_DELAY_S = 120.0
+"""The seconds for which a cold start may leave storage off beyond its ``max_duration``."""
 PROTOCOLS = FaultParameter(
     "protocols", "names", "protocols", choices=("nfs", "smb"), default=("nfs",)
 )

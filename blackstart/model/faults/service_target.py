@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, get_args
 
 ServiceKind = Literal["unit", "container"]
 Manager = Literal["systemd", "docker", "podman"]
@@ -17,6 +17,12 @@ def service_key(name: str, manager: str) -> str:
     Examples are ``nginx.service``, ``container wiki`` for Docker, and ``podman wiki``.
     """
     return _KEY_PREFIXES[manager] + name
+
+
+def split_service_key(key: str) -> tuple[str, Manager]:
+    """Return the name and the manager in a key of ``service_key``."""
+    name = key.rpartition(" ")[2]
+    return name, next(item for item in get_args(Manager) if service_key(name, item) == key)
 
 
 @dataclass(frozen=True, slots=True)

@@ -58,6 +58,7 @@ class FaultKind:
         runs: The commands of a custom fault.
         stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
         stops_guest: If the target is a guest, it is shut down or rebooted.
+        stops_units: It stops units of its own choice, so its consent takes ``exclude_units:``.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
         interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
         parameters: What ``--set`` can override, and what a consent can limit.
@@ -79,6 +80,7 @@ class FaultKind:
     stops_guest: bool = False
     boots_before_block: bool = field(default=False, kw_only=True)
     may_lose_data: bool = field(default=False, kw_only=True)
+    stops_units: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -145,6 +147,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         needs="mounts",
         interrupts_shares="server",
         fencing="never",
+        stops_units=True,
         parameters=(NAS_DURATION, PROTOCOLS),
     ),
     "nas-block": FaultKind(

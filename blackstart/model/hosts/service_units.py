@@ -2,6 +2,16 @@
 
 MAAS_SNAP = ("snap.maas.pebble.service", "snap.maas.supervisor.service")
 MAAS_CONTROLLERS = ("maas-regiond.service", "maas-rackd.service")
+MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")
+MAAS_AGENT = "maas-agent.service"
+MAAS_DEB_UNITS = (
+    *MAAS_DHCP,
+    MAAS_AGENT,
+    *("named.service", "maas-http.service", "maas-proxy.service", "maas-syslog.service"),
+    *("maas-temporal.service", "maas-temporal-worker.service", "maas-apiserver.service"),
+    *MAAS_CONTROLLERS,
+)
+"""The units of MAAS's deb packages. The controllers are last, because they start the others."""
 
 DHCP_SERVER_UNITS = (
     "maas-dhcpd.service",

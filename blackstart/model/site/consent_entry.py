@@ -72,12 +72,12 @@ class Consent(InventorySection):
     units: Annotated[
         tuple[str, ...], BeforeValidator(_read_units, json_schema_input_type=list[str] | str)
     ] = Field(default=(), exclude_if=not_)
-    """The systemd units and containers that each get a drill of their own. ``all`` stands for
-    every one that is safe to break, and can be combined with names."""
+    """The systemd units and containers that a scenario may break; each also gets a drill of its
+    own. ``all`` stands for every one that is safe to break, and can be combined with names."""
     exclude_units: Annotated[
         tuple[str, ...], BeforeValidator(_read_units, json_schema_input_type=list[str] | str)
     ] = Field(default=(), exclude_if=not_)
-    """The units and containers that ``units: all`` omits, with whatever would take them down."""
+    """The units and containers that the fault must never take down, not even with another."""
 
     after_restart: bool = Field(default=False, exclude_if=not_)
     """Whether a node also renews its lease after a drill has restarted MAAS, DHCP or DNS. Only for
@@ -85,8 +85,8 @@ class Consent(InventorySection):
 
     @model_validator(mode="after")
     def _check_exclusions(self) -> Self:
-        if self.exclude_units and ALL not in self.units:
-            raise ValueError("`exclude_units:` needs `units: all`; add that, or remove the key")
+        if ALL in self.exclude_units:
+            raise ValueError("`exclude_units:` takes names; to exclude all, remove the consent")
         if both := [name for name in self.exclude_units if name in self.units]:
             raise ValueError(f"{both[0]} is in both `units:` and `exclude_units:`; remove one")
         return self

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 
-from blackstart.model.faults.parameters import BY_NAME, PROTOCOLS, Value
+from blackstart.model.faults.parameters import BY_NAME, PROTOCOLS, UNITS, Value
 from blackstart.model.faults.table import Kind, Need, faults
 from blackstart.model.site.document import (
     Document,
@@ -23,6 +23,7 @@ from blackstart.model.site.document import (
 from blackstart.model.site.inventory import Inventory
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
+_EXCLUDE_UNITS = "exclude_units"
 
 
 def _iter_consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
@@ -73,8 +74,11 @@ def _check_fault_prerequisites(document: Document) -> Iterator[InventoryProblem]
 def _check_limits_fit_fault(document: Document) -> Iterator[InventoryProblem]:
     """Report a key such as ``units:`` in the consent to a fault without that parameter."""
     for kind, name, body, fault in _iter_consents(document):
-        known = [parameter.consent_key for parameter in faults()[fault].parameters]
-        for key in (parameter.consent_key for parameter in BY_NAME.values()):
+        row = faults()[fault]
+        known = [parameter.consent_key for parameter in row.parameters]
+        if UNITS in row.parameters or row.stops_units:
+            known.append(_EXCLUDE_UNITS)
+        for key in (*(parameter.consent_key for parameter in BY_NAME.values()), _EXCLUDE_UNITS):
             if key in section(body, "may_break", fault) and key not in known:
                 remedy = f"remove it; {fault} takes {', '.join(['until', 'reason', *known])}"
                 path: Path = (kind, name, "may_break", fault, key)

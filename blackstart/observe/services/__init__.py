@@ -3,6 +3,6 @@
 ``collect.py`` reads what a host runs into the records of ``model.py``, with the parsers in
 ``processes.py`` and ``containers.py``. ``protected.py`` recognises the services that need to be
 named, with the table in ``names.py``, and ``effects.py`` finds what goes down with a service.
-``choice.py`` resolves names and ``all``, and ``clients.py`` finds the services on which others
-depend.
+``choice.py`` resolves names and ``all``, ``consent.py`` judges the targets of a fault, except those
+that ``roles.py`` allows, and ``clients.py`` finds the services on which others depend.
 """

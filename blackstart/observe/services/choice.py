@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from blackstart.model.faults.parameters import ALL
-from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.table import kind_of
 from blackstart.observe.services import names
 from blackstart.observe.services.effects import (
@@ -54,12 +53,14 @@ def choose(
     """Return the services that these names, which may include ``all``, select for a fault."""
     unmatched = [name for name in excluded if not find_excluded(services, name)]
     choice, named = ServiceSelection(unmatched_exclusions=unmatched), []
-    for name in (name for name in units if name != ALL):
+    # A socket or timer gets no drill of its own, but a scenario may need it to be listed.
+    without_drill = {ALL, *(unit.name for unit in services.auxiliary_units)}
+    for name in (name for name in units if name not in without_drill):
         matching = resolve(services, name)
         if not matching:
-            choice.errors[name] = _describe_missing(services, name)
+            choice.errors[name] = describe_missing(services, name)
         for service in matching:
-            if obstacle := _obstacle(service, fault):
+            if obstacle := find_obstacle(service, fault):
                 problem = f"{fault} cannot be drilled on {service.name} of {services.host}"
                 choice.errors[name] = f"{problem} ({obstacle}); remove it from `units:`"
             else:
@@ -84,11 +85,12 @@ def resolve(services: HostServices, name: str) -> list[HostService]:
         return [container]
     for service in services.running:
         if service.kind == "unit" and {name, f"{name}.service"} & {service.name, *service.aliases}:
-            return _instances(services, service) or [service]
+            return instances_of(services, service) or [service]
     return []
 
 
-def _instances(services: HostServices, umbrella: HostService) -> list[HostService]:
+def instances_of(services: HostServices, umbrella: HostService) -> list[HostService]:
+    """Return the running instances for which a unit such as ``postgresql.service`` stands."""
     if umbrella.has_main_process:
         return []
     return [
@@ -98,7 +100,8 @@ def _instances(services: HostServices, umbrella: HostService) -> list[HostServic
     ]
 
 
-def _describe_missing(services: HostServices, name: str) -> str:
+def describe_missing(services: HostServices, name: str) -> str:
+    """Explain that a name stands for no running service, and suggest others."""
     host = services.host
     unit = services.by_key.get(name) or services.by_key.get(f"{name}.service")
     if unit is not None and not unit.is_running:
@@ -123,7 +126,7 @@ def _describe_missing(services: HostServices, name: str) -> str:
     return text
 
 
-def _obstacle(service: HostService, fault: str) -> str | None:
+def find_obstacle(service: HostService, fault: str) -> str | None:
     """Return why a fault cannot be drilled on a service, even if that is named."""
     if service.is_temporary:
         return REMOVED
@@ -148,9 +151,9 @@ def why_omitted(
         return f"controlled by the cluster manager {service.controller}"
     if service.runner:
         return f"controlled by {service.runner}"
-    if reason := protected_class(service) or _obstacle(service, fault):
+    if reason := protected_class(service) or find_obstacle(service, fault):
         return reason
-    if reason := _why_excluded(services, service, excluded):
+    if reason := why_excluded(services, service, excluded):
         return reason
     reasons = {
         "Podman container without a unit": service.manager == "podman",
@@ -187,7 +190,7 @@ def _why_spared(services: HostServices, service: HostService, fault: str) -> str
     )
 
 
-def _why_excluded(
+def why_excluded(
     services: HostServices, service: HostService, excluded: Collection[str]
 ) -> str | None:
     """Return how ``exclude_units:`` spares a service, or one that goes down with it."""
@@ -204,55 +207,20 @@ def _why_excluded(
 
 
 def find_excluded(services: HostServices, name: str) -> list[HostService]:
-    """Return every unit and container that a name in ``exclude_units:`` could mean."""
-    same = (item for item in services.by_key.values() if name in (item.name, item.short_name))
-    return [*same, *resolve(services, name), *resolve(services, f"{name}.service")]
+    """Return every unit and container that a name in ``exclude_units:`` could mean.
+
+    That includes the instances of a template, and the sockets and timers that start a match.
+    """
+    template = f"{name.removesuffix('.service').removesuffix('@')}@"
+    matching = [
+        service
+        for service in services.by_key.values()
+        if name in (service.name, service.short_name) or service.name.startswith(template)
+    ]
+    matching += (*resolve(services, name), *resolve(services, f"{name}.service"))
+    triggers = (services.by_key.get(key) for service in matching for key in service.triggers)
+    return [*matching, *filter(None, triggers)]
 
 
 def _kills(fault: str) -> bool:
     return fault == KILL or kind_of(fault).kills
-
-
-def missing_consent(
-    services: HostServices,
-    units: Collection[str],
-    fault: str,
-    target: ServiceTarget,
-    excluded: Collection[str] = (),
-) -> tuple[str, tuple[str, ...]] | None:
-    """Return why ``units`` does not allow a fault on a service, and the names that would.
-
-    A named service is allowed unless it takes down a protected one of another class without a name.
-    """
-    service = services.by_key.get(target.key)
-    if service is None or not service.is_running:
-        return _describe_missing(services, target.name), ()
-    if obstacle := _obstacle(service, fault) or _why_excluded(services, service, excluded):
-        return f"{fault} cannot be drilled on {service.name} ({obstacle})", ()
-    named = [match for name in units if name != ALL for match in resolve(services, name)]
-    # Naming a unit includes the Podman containers that it runs, which cannot be named themselves.
-    named += (
-        other
-        for other in services.running
-        if other.manager == "podman" and any(other.key in unit.dependents for unit in named)
-    )
-    own = (None, protected_class(service))
-    unnamed = [
-        other
-        for other in taken_along(services, service, worst_case=True)
-        if protected_class(other) not in own and other not in named
-    ]
-    needed = tuple(services.consent_name(other) for other in unnamed if other in services.running)
-    if service not in named:
-        reason = why_omitted(services, service, fault) if ALL in units else ""
-        if reason is None:
-            return None
-        problem = f"`units: all` omits {service.name} ({protected_class(service) or reason})"
-        return (
-            problem if reason else f"`units:` does not name {service.name}",
-            (services.consent_name(service), *needed),
-        )
-    if not unnamed:
-        return None
-    others = ", ".join(f"{other.name} ({protected_class(other)})" for other in unnamed)
-    return f"{service.name} would take down {others}", needed if len(needed) == len(unnamed) else ()

@@ -119,6 +119,17 @@ class HostServices:
         running = (service for service in services if service.is_running)
         return sorted(running, key=lambda service: (service.short_name, service.key))
 
+    @property
+    def auxiliary_units(self) -> list[HostService]:
+        """The active units that are not services, such as sockets, timers and mounts."""
+        units = (service for service in self.by_key.values() if service.kind == "unit")
+        return [unit for unit in units if unit.is_running and not unit.name.endswith(".service")]
+
+    def find(self, key: str) -> HostService | None:
+        """Return the service with this key or alias."""
+        aliased = (service for service in self.by_key.values() if key in service.aliases)
+        return self.by_key.get(key) or next(aliased, None)
+
     def consent_name(self, service: HostService) -> str:
         """Return the shortest name that stands for a service in ``units:``."""
         is_shadowed = key_of(service.short_name, "container") in self.by_key

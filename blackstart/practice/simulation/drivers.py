@@ -329,6 +329,14 @@ class SimulatedDeadManTimers:
         if not self.world.run(deadman.host, deadman.guarding("true")).ok:
             raise Rejected(f"{deadman.host}: the dead-man timer {deadman.id} has fired")
 
+    def fire(self, deadman: DeadManTimer) -> None:
+        self._require_reachable(deadman.host)
+        if armed := self.world.deadmen.get(deadman.id):
+            armed.fired = True
+
+    def storage_problems(self, host: str) -> tuple[str, ...]:
+        return ()
+
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         self._require_reachable(deadman.host)
         self.world.deadmen.pop(deadman.id, None)

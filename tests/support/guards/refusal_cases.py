@@ -15,6 +15,7 @@ from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
+from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.snapshots.cluster import Cluster, ClusterMemberHealth, MachineClusterReport
 from blackstart.model.snapshots.precondition_facts import NewestFile, StorageHealth
 from blackstart.observe.monitors.model import Alert, MonitoringServer, MonitorSnapshot
@@ -26,6 +27,7 @@ from tests.support.drills.guard_inputs import (
     cluster,
     drifted,
     managing,
+    planned,
     request_for,
     restarting_maas,
     under,
@@ -51,6 +53,13 @@ class Left(SimulatedDeadManTimers):
 
     def traces(self, host: str) -> tuple[str, ...]:
         return ("old-drill",)
+
+
+class FullRun(SimulatedDeadManTimers):
+    """No host has space for a lease."""
+
+    def storage_problems(self, host: str) -> tuple[str, ...]:
+        return ("/run is full",)
 
 
 class Dead(SimulatedPowerDriver):
@@ -167,6 +176,10 @@ REFUSED: Mapping[str, Asked] = {
     ),
     "leftovers": lambda drills: at(
         request_for(drills), deadmen=Left(SimulatedSiteState(small_site()))
+    ),
+    "dead-man": lambda drills: at(
+        planned(request_for(drills), deadman=DeadManTimer("one", "a1", 60)),
+        deadmen=FullRun(SimulatedSiteState(small_site())),
     ),
     "out-of-band": lambda drills: request_for(
         drills, lies=SimulatedFailures(controller_state="off")

@@ -20,7 +20,7 @@ from blackstart.drills.safety.state_directory import machine_directory, user_at_
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError, Refusal, Rejected, Unproven
-from blackstart.model.faults.deadman import FIRED, DeadManTimer
+from blackstart.model.faults.deadman import FIRED, NOT_RENEWED, DeadManTimer
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
@@ -137,6 +137,8 @@ class HostChangeTransaction:
         result = self._runner.run(self._deadman.host, command, timeout_s=TIMEOUT_S)
         if result.exit_code == FIRED:
             raise Rejected("the dead-man timer has fired")
+        if result.exit_code == NOT_RENEWED:
+            raise Rejected(self._deadman.describe_unwritten_lease())
         if not result.ok:
             raise Rejected(" ".join(result.stderr.split()) or f"exit {result.exit_code}")
         return result.stdout

@@ -161,9 +161,8 @@ def _started_key(step: UndoStep) -> str:
 
 
 def _find(services: HostServices, key: str) -> HostService:
-    for service in services.by_key.values():
-        if key in (service.key, *service.aliases):
-            return service
+    if service := services.find(key):
+        return service
     raise Rejected(f"{services.host}: {key} is not among its running services")
 
 

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from blackstart.drills.faults.daemons import MAAS_DHCP
 from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
@@ -22,7 +21,7 @@ from blackstart.drills.safety.guards.undeclared import undeclared_problems
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.fstab import server_in
-from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS
+from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_DHCP
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services, without_probed_services
 from blackstart.model.outages.impact import OperationImpact, SimpleDisruptiveOperation, impact

@@ -3,32 +3,39 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, date, datetime
+from collections.abc import Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.drills.faults.base import ONLY_BY_NAME, SERVICE, FaultPlan
+from blackstart.drills.faults.base import ONLY_BY_NAME, FaultPlan
+from blackstart.drills.faults.memory import fills_all_memory
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
+from blackstart.drills.safety.guards.service_consent import refuse_services
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.safety.scenario_id import function_of
 from blackstart.drivers.base import SiteDrivers
-from blackstart.errors import DriverError
-from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least
-from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.faults.parameters import (
+    BY_NAME,
+    MEMORY_SHARE,
+    POWER_DURATION,
+    STORAGE_DELAY_S,
+    Value,
+    is_at_least,
+)
 from blackstart.model.faults.strength import FaultStrength
+from blackstart.model.faults.table import kind_of
+from blackstart.model.outages.subjects import subject
 from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.consent_hint import consent_hint
-from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.services.choice import missing_consent
-from blackstart.observe.services.collect import services_of
 from blackstart.runtime.invocation import blackstart_command
 
 TOLERATED_S = 86_400.0
@@ -93,7 +100,7 @@ class TargetConsentGuard:
     name = "consent"
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
-        """Refuse if a target has no consent for this fault in the inventory, or it has expired."""
+        """Refuse if a target has no valid consent to this fault, or the plan exceeds its limits."""
         plan, inventory = request.plan, request.site.inventory
         now = request.site.clock.wall()
         if behind := clock_is_behind(request.terms.drills, now):
@@ -101,7 +108,7 @@ class TargetConsentGuard:
         today = datetime.fromtimestamp(now, UTC).date()
         for target in plan.consent_required_from or (plan.target,):
             consent = inventory.may_break(target).get(plan.fault)
-            excess = _values_beyond(consent, plan)
+            excess = _values_beyond(consent, plan, target)
             hint = consent_hint(inventory, target, {plan.fault: excess}, today)
             if consent is None:
                 return f"{target} has not opted in to {plan.fault}; {hint}"
@@ -112,11 +119,12 @@ class TargetConsentGuard:
                 )
             if excess:
                 values = FaultStrength(values=excess).describe()
-                return f"the consent of {target} to {plan.fault} does not allow {values}; {hint}"
+                remedy = _describe_remedy(excess, hint)
+                return f"the consent of {target} to {plan.fault} does not allow {values}; {remedy}"
         if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
             scenario = function_of(request.terms.scenario)
             return f"{why}, so this drill runs only when selected by name: -k {scenario}"
-        return _refuse_follow_up_renewal(request) or _refuse_service(request.site, plan, today)
+        return _refuse_follow_up_renewal(request) or refuse_services(request.site, plan, today)
 
 
 def _refuse_follow_up_renewal(request: SafetyGuardContext) -> str | None:
@@ -133,35 +141,37 @@ def _refuse_follow_up_renewal(request: SafetyGuardContext) -> str | None:
     )
 
 
-def _refuse_service(site: SiteDrivers, plan: FaultPlan, today: date) -> str | None:
-    """Refuse unless ``units:`` allows the plan's service, as the host runs it now."""
-    if SERVICE not in plan.parameters or site.kind is not SiteKind.REAL:
-        return None
-    host, fault = plan.target, plan.fault
-    try:
-        services = services_of(site, host)
-    except DriverError as error:
-        return f"the services that `units:` allows on {host} could not be read: {error}"
-    target = ServiceTarget(host, **plan.parameters[SERVICE])
-    consent = site.inventory.may_break(host)[fault]
-    missing = missing_consent(services, consent.units, fault, target, consent.exclude_units)
-    if missing is None:
-        return None
-    problem, names = missing
-    text = f"the consent of {host} to {fault} does not cover this drill: {problem}"
-    if not names:
-        return text
-    return f"{text}; {consent_hint(site.inventory, host, {fault: {UNITS.name: names}}, today)}"
-
-
-def _values_beyond(consent: Consent | None, plan: FaultPlan) -> dict[str, Value]:
-    """Return the planned values that are stronger than a consent allows."""
+def _values_beyond(consent: Consent | None, plan: FaultPlan, host: str) -> dict[str, Value]:
+    """Return the planned values that are stronger than a host's consent allows."""
     strength, excess = plan.strength, {}
     for name, value in strength.values.items():
         limit = consent.limit_of(BY_NAME[name]) if consent is not None else None
         if not is_at_least(limit or strength.defaults.get(name), value):
             excess[name] = value
+    for name, value in _implied_values(plan, host).items():
+        limit = consent.limit_of(BY_NAME[name]) if consent is not None else None
+        if limit is not None and not is_at_least(limit, value):
+            excess[name] = value
     return excess
+
+
+def _implied_values(plan: FaultPlan, host: str) -> dict[str, Value]:
+    """Return the values that a plan has on a host, although its strength does not record them."""
+    if fills_all_memory(plan):
+        return {MEMORY_SHARE.name: 100.0}
+    if POWER_DURATION not in kind_of(plan.fault).parameters:
+        return {}
+    off_s = plan.strength.duration_s or plan.planned_downtime_s  # a follow-up has no strength
+    delay_s = plan.extra_downtime_s.get(subject("node", host), 0.0)
+    return {POWER_DURATION.name: off_s + max(delay_s - STORAGE_DELAY_S, 0.0)}
+
+
+def _describe_remedy(excess: Mapping[str, Value], hint: str) -> str:
+    """Return the hint, unless no consent could have one of the values as its limit."""
+    for name, value in excess.items():
+        if not (parameter := BY_NAME[name]).accepts(value):
+            return f"weaken the fault; `{parameter.consent_key}:` takes {parameter.allowed_range}"
+    return hint
 
 
 class DrillsNotHaltedGuard:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from blackstart.drills.faults.daemons import MAAS_DHCP
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
 from blackstart.model.faults.table import kind_of
-from blackstart.model.hosts.service_units import MAAS_SNAP, MAAS_UNITS
+from blackstart.model.hosts.service_units import MAAS_DHCP, MAAS_SNAP, MAAS_UNITS
 from blackstart.model.site.hosting import maas_hosts
 
 _TESTED_UNITS = (*MAAS_SNAP, *MAAS_DHCP, "named.service")

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from blackstart.drills.faults.base import SERVICE
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.cluster import MachineClusterReport
@@ -54,10 +52,10 @@ def _left_to_other_guards(request: SafetyGuardContext) -> list[str]:
 def _refuse_unsaved_data(request: SafetyGuardContext) -> str | None:
     """Refuse to erase the data of a server without peers, unless the consent names the target."""
     plan = request.plan
-    if SERVICE not in plan.parameters or request.site.kind is not SiteKind.REAL:
+    target = plan.named_service
+    if target is None or request.site.kind is not SiteKind.REAL:
         return None
     consent = request.site.inventory.may_break(plan.target).get(plan.fault)
-    target = ServiceTarget(plan.target, **plan.parameters[SERVICE])
     if consent and {target.name, target.short_name}.intersection(consent.units):
         return None
     for report in request.views.get(plan.target, MachineClusterReport()).clusters:

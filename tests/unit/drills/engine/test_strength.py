@@ -117,6 +117,31 @@ def test_unforeseen_hold_ends_at_the_limit_as_unproven(tmp_path, wait):
     assert summarise(harness.drills / "one").fault_duration_s < 70
 
 
+@pytest.mark.parametrize("assertion_holds", [True, False])
+def test_dead_man_ends_a_fault_at_the_limit_while_the_block_sleeps(tmp_path, assertion_holds):
+    harness = harness_with(tmp_path, max_duration=20.0)
+    clock = harness.world.clock
+
+    def sleep(_):
+        began_at = clock.now
+        clock.sleep(100)
+        (undone_at,) = harness.world.fired.values()
+        ended.append(undone_at - began_at)
+        assert assertion_holds
+
+    ended = []
+    assert harness.run(fill_disk("box", "80%"), body=sleep) == "unproven"
+    assert 30 < ended[0] < 40
+    assert "max_duration" in harness.journal().of("judgement")[0].data["reason"]
+    assert harness.world.differences_from_initial_state() == ()
+
+
+def test_block_may_assert_after_a_hold_of_the_whole_limit(tmp_path):
+    harness = harness_with(tmp_path, max_duration=20.0)
+    fault = fill_disk("box", "80%")
+    assert harness.run(fault, hold_s=20, body=lambda _: harness.world.clock.sleep(8)) == "pass"
+
+
 def test_halt_ends_a_long_fault(tmp_path):
     harness = harness_with(tmp_path, max_duration=3600.0)
 

@@ -157,8 +157,9 @@ def test_auto_revert_timer_is_rejected_without_an_undo_action_for_the_same_host(
     ("result", "error", "text"),
     [
         (CommandResult(FIRED, "", ""), Rejected, "has fired"),
-        (CommandResult(74, "", ""), DriverError, "renewed: exit 74"),
-        (CommandResult(74, "", "full"), DriverError, "renewed: full"),
+        (CommandResult(74, "", ""), DriverError, "/run/blackstart-deadman is full"),
+        (CommandResult(2, "", ""), DriverError, "renewed: exit 2"),
+        (CommandResult(2, "", "no shell"), DriverError, "renewed: no shell"),
     ],
 )
 def test_failed_auto_revert_timer_renewal_raises_a_distinct_error_if_the_timer_already_fired(

@@ -11,12 +11,15 @@ import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drills.faults.on_host import run_guarded
 from blackstart.drills.safety import deadman as safety
-from blackstart.drills.safety.deadman import DeadManTimerDriver, deadman_files
+from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer, deadman_files
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.faults import deadman as model
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
@@ -276,6 +279,64 @@ def test_deadman_times_out_a_hanging_undo_action(
         "systemctl start maas.service",
         "systemctl is-active --quiet maas.service",
     ]
+
+
+class TestFullFileSystem:
+    """A file that cannot be written is named, and never taken for a timer that has fired."""
+
+    @pytest.mark.parametrize("name", ["undo.sh", "check.sh", "lease", ".service", ".timer"])
+    def test_arming_fails_and_names_the_place(self, host: Host, name: str) -> None:
+        if name == "lease":
+            host.program("mv", "#!/bin/sh\nexit 1\n")
+            path = host.marks
+        else:
+            (path,) = (Path(it) for it in deadman_files(host.deadman, ()) if it.endswith(name))
+            path.unlink()
+            path.symlink_to(host.root / "missing/file")
+        calls = host.calls
+        with pytest.raises(Rejected, match=f"could not write to {path}"):
+            arm(host)
+        assert host.calls == calls, "the timer was not started"
+
+    def test_fault_command_is_not_run_and_the_error_names_the_place(self, host: Host) -> None:
+        host.program("mv", "#!/bin/sh\nexit 1\n")
+        plan = SimpleNamespace(deadman=host.deadman)
+        with pytest.raises(Rejected, match=f"{host.root}/run is full"):
+            run_guarded(SimpleNamespace(runner=host), plan, f"touch {host.root}/changed", "touch")
+        assert not host.has("changed")
+
+    def test_timer_that_fires_for_lack_of_renewals_names_their_error(self, host: Host) -> None:
+        renewer = DeadManTimerRenewer(DeadManTimerDriver(host), host.deadman, SystemClock(), bool)
+        host.program("mv", "#!/bin/sh\nexit 1\n")
+        renewer.renew()
+        (host.marks / "fired").touch()
+        renewer.retry()
+        assert f"{host.root}/run is full" in renewer.trouble()
+
+    @pytest.mark.parametrize(
+        ("usage", "problem"),
+        [
+            ("1000 64 4096 1000 16", None),
+            ("0 0 4096 0 0", None),
+            ("1000 63 4096 1000 16", "is full"),
+            ("1000 64 4096 1000 15", "has no free inodes"),
+        ],
+    )
+    def test_free_space_is_read_before_the_drill(self, host: Host, usage, problem) -> None:
+        driver = DeadManTimerDriver(host)
+        assert driver.storage_problems("pve1") == ()
+        full = f'case "$*" in */run) echo {usage} ;; *) echo 0 0 1 0 0 ;; esac'
+        host.program("stat", f"#!/bin/sh\n{full}\n")
+        problems = [text.partition(";")[0] for text in driver.storage_problems("pve1")]
+        assert problems == ([f"{host.root}/run {problem}"] if problem else [])
+
+
+def test_fired_timer_undoes_the_fault_although_its_lease_is_valid(host: Host) -> None:
+    DeadManTimerDriver(host).fire(host.deadman)
+    host.tick()
+    assert host.undone
+    DeadManTimerDriver(host).fire(host.deadman)
+    assert host.left == []
 
 
 class TestGuarding:

@@ -51,6 +51,8 @@ class Silent(SimulatedDeadManTimers):
     def traces(self, host: str) -> tuple[str, ...]:
         raise Unreachable(f"{host}: no route to host")
 
+    storage_problems = traces
+
 
 UNSEEN: Mapping[str, Asked] = {
     "not-halted": lambda drills: halted(drills, "{"),
@@ -71,6 +73,9 @@ UNSEEN: Mapping[str, Asked] = {
     "ups": lambda drills: under(request_for(drills, inventory=WITH_UPS), supply=unavailable()),
     "leftovers": lambda drills: at(
         request_for(drills), deadmen=Silent(SimulatedSiteState(small_site()))
+    ),
+    "dead-man": lambda drills: at(
+        REFUSED["dead-man"](drills), deadmen=Silent(SimulatedSiteState(small_site()))
     ),
     "out-of-band": lambda drills: at(
         request_for(drills), power=Dead(SimulatedSiteState(small_site()))

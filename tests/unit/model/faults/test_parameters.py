@@ -78,6 +78,7 @@ def test_setting_must_fit_each_selected_fault_that_takes_it():
     ("entry", "message"),
     [
         ("reboot: {until: 2030-01-01, max_duration: 1m}", "does not apply to reboot"),
+        ("reboot: {until: 2030-01-01, exclude_units: [redis]}", "does not apply to reboot"),
         ("memory: {until: 2030-01-01, max_duration: 600}", "from 1s to 1h"),
         ("memory: {until: 2030-01-01, max_share: 200%}", "from 1% to 100%"),
         ("memory: {until: 2030-01-01, units: []}", "not a list of services"),

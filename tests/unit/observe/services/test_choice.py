@@ -164,7 +164,7 @@ def test_consent_guard_checks_the_service_on_the_host(
         request.site,
         inventory=inventory.model_copy(update={"nodes": nodes}),
         runner=Runner(hosts),
-        simulated=False,
+        lists_services=True,
     )
     parameters = {SERVICE: {"name": f"{unit}.service", "kind": "unit"}}
     plan = replace(request.plan, fault=fault, parameters=parameters)

@@ -9,7 +9,8 @@ from pydantic import ValidationError
 
 from blackstart import ServiceTarget
 from blackstart.model.site.consent_entry import Consent
-from blackstart.observe.services.choice import choose, missing_consent
+from blackstart.observe.services.choice import choose
+from blackstart.observe.services.consent import missing_consent
 from blackstart.observe.services.effects import taken_along
 from blackstart.observe.services.report import describe_choice
 from tests.support.hosts.stock_host import Host, stock_host
@@ -126,12 +127,10 @@ def test_misspelt_exclusion_spares_similar_names_and_is_reported():
     )
 
 
-@pytest.mark.parametrize(
-    ("units", "error"), [(["a"], "needs `units: all`"), (["all", "b"], "both")]
-)
-def test_contradictory_exclusion_is_rejected(units, error):
+@pytest.mark.parametrize(("excluded", "error"), [("all", "remove the consent"), ("b", "both")])
+def test_contradictory_exclusion_is_rejected(excluded, error):
     with pytest.raises(ValidationError, match=error):
-        Consent.model_validate({"until": "2027-01-01", "units": units, "exclude_units": ["b"]})
+        Consent.model_validate({"until": "2027-01-01", "units": ["b"], "exclude_units": excluded})
 
 
 def test_proposed_consent_keeps_the_exclusions():

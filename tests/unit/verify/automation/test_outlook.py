@@ -16,6 +16,7 @@ from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.model.faults.strength import KEY, STEP
+from blackstart.model.faults.undo import StartGuestStep
 from blackstart.plugin.drill_options import is_ci_job
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
@@ -43,6 +44,7 @@ def _site(tmp_path, monkeypatch):
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))
     consent = {"until": f"{NOW + timedelta(days=7):%F}"}
     may_break = {"reboot": consent, "cpu-load": consent | {"max_duration": "10m"}}
+    may_break["memory"] = consent | {"max_share": "90%"}
     inventory = {
         "site": "lab",
         "domain": "lab.test",
@@ -65,9 +67,9 @@ def schedule(*words, **fields):
     )
 
 
-def record_drills(scenario, fault, count, failure=None, **strength):
+def record_drills(scenario, fault, count, failure=None, undo=(), **strength):
     plan = FaultPlan(
-        fault, "box", FaultReversibility.SELF_HEALING, (), (), parameters={KEY: strength}
+        fault, "box", FaultReversibility.SELF_HEALING, (), (), parameters={KEY: strength}, undo=undo
     )
     for number in range(count):
         journal = DrillJournal(Path(f"reports/drills/{number}"), SystemClock())
@@ -115,6 +117,13 @@ def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_co
     (stronger,) = obstacles("test_mine.py", "--set", "duration=5m")
     assert "0 of 3 attended passes with at least duration=5m" in stronger
     assert not Path("touched").exists()
+
+
+def test_limit_of_the_consent_is_checked_against_the_recorded_plan():
+    Path("test_mine.py").write_text(SCENARIO.replace("cpu-load", "memory"))
+    record_drills("test_own", "memory", 3, undo=(StartGuestStep(vmid=101, tool="qm"),))
+    (refusal,) = obstacles("test_mine.py")
+    assert "max_share: 100%" in refusal
 
 
 def test_no_other_test_loop_runs_a_scenario():

@@ -1,0 +1,85 @@
+"""The part of the guard ``consent`` that judges the units and containers which a plan breaks."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import date
+
+from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.faults.memory import fills_all_memory
+from blackstart.drivers.base import SiteDrivers
+from blackstart.errors import DriverError
+from blackstart.model.faults.parameters import UNITS
+from blackstart.model.faults.service_target import split_service_key
+from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.consent_hint import consent_hint
+from blackstart.observe.services.collect import services_of
+from blackstart.observe.services.consent import (
+    MissingConsent,
+    find_excluded_victim,
+    find_exclusion,
+    find_unlisted,
+    missing_consent,
+)
+from blackstart.observe.services.model import HostService, HostServices
+from blackstart.observe.services.roles import units_allowed_by_role
+
+
+def refuse_services(site: SiteDrivers, plan: FaultPlan, today: date) -> str | None:
+    """Refuse unless the target's consent allows all that the plan stops, restarts or kills.
+
+    The host's services are read only if the answer depends on them.
+    """
+    host, fault, keys = plan.target, plan.fault, plan.targeted_services
+    consent = site.inventory.may_break(host).get(fault)
+    if consent is None:  # the target is the whole site
+        return None
+    exempt = units_allowed_by_role(site.inventory, host, fault, keys)
+    needs_listing = plan.named_service or (consent.units and not exempt.issuperset(keys))
+    if not (needs_listing or (consent.exclude_units and (keys or fills_all_memory(plan)))):
+        return None
+    try:
+        services = services_of(site, host) if site.lists_services else _assume_services(plan)
+    except DriverError as error:
+        return (
+            f"the consent of {host} to {fault} depends on what the host runs, which could not be "
+            f"read: {error}"
+        )
+    missing = _find_missing_consent(services, plan, consent, exempt)
+    if missing is None:
+        return None
+    text = f"the consent of {host} to {fault} does not cover this drill: {missing.problem}"
+    if not missing.names:
+        return text
+    wanted = {fault: {UNITS.name: missing.names}}
+    return f"{text}; {consent_hint(site.inventory, host, wanted, today)}"
+
+
+def _find_missing_consent(
+    services: HostServices, plan: FaultPlan, consent: Consent, exempt: Collection[str]
+) -> MissingConsent | None:
+    if fills_all_memory(plan):
+        return find_excluded_victim(services, consent.exclude_units)
+    targets = {key: services.find(key) or _assume_service(key) for key in plan.targeted_services}
+    unique = list(dict.fromkeys(targets.values()))
+    if exclusion := find_exclusion(services, unique, consent.exclude_units):
+        return exclusion
+    if plan.named_service is not None:
+        return missing_consent(services, consent.units, plan.fault, plan.named_service)
+    if not consent.units:
+        return None
+    return find_unlisted(
+        services, consent.units, plan.fault, unique, [targets[key] for key in exempt]
+    )
+
+
+def _assume_services(plan: FaultPlan) -> HostServices:
+    """Return the services of a plan for a simulated host, each of which takes down the others."""
+    keys = tuple(dict.fromkeys((*plan.targeted_services, *sorted(plan.stopped_services))))
+    return HostServices.of(plan.target, (_assume_service(key, keys) for key in keys))
+
+
+def _assume_service(key: str, dependents: tuple[str, ...] = ()) -> HostService:
+    """Return a running service of which only the name is known."""
+    name, manager = split_service_key(key)
+    return HostService(name, manager, programs=frozenset({name}), dependents=dependents)
