@@ -21,7 +21,11 @@ AREAS = {
         *_modules("observe/hoststate", "recovery", "subjects/*"),
         *_modules("copies/twin", "judge", "comparison", "findings", "hosted"),
     ),
-    "consent": ("drills/safety/guard.py", "drills/safety/guards/*.py", "model/site/consents.py"),
+    "consent": (
+        *_modules("drills", "safety/guard", "safety/guards/*", "engine/duration_limit"),
+        *_modules("observe/services", "consent", "roles"),
+        "model/site/consents.py",
+    ),
     "undo": (
         *_modules("drills/safety", "journal", "deadman", "open_faults"),
         *_modules("model/faults", "undo", "deadman"),
@@ -44,6 +48,7 @@ TESTS = (
     *_tests("unit/copies/twin", "findings", "coverage"),
     *_tests("unit/copies/twin/guests", "appliance_judge", "hypervisor"),
     "unit/copies/twin/site/test_first_boot.py",
-    *_tests("simulation", "cases", "recover_released"),
+    *_tests("simulation", "cases", "consent_limits", "recover_released"),
+    *_tests("unit/observe/services", "choice", "identity"),
 )
 """Glob patterns below ``tests/``. Only the fast tests in these files run."""

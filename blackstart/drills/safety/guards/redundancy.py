@@ -7,6 +7,8 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
+from blackstart.model.faults.parameters import ALL
+from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.cluster import MachineClusterReport
@@ -19,6 +21,7 @@ from blackstart.observe.clusters.rules import (
     rulings_for,
 )
 from blackstart.observe.clusters.software import describe_unjudged
+from blackstart.observe.services.roles import units_allowed_by_role
 
 
 class ClustersSurviveGuard:
@@ -52,18 +55,25 @@ def _left_to_other_guards(request: SafetyGuardContext) -> list[str]:
 def _refuse_unsaved_data(request: SafetyGuardContext) -> str | None:
     """Refuse to erase the data of a server without peers, unless the consent names the target."""
     plan = request.plan
-    target = plan.named_service
-    if target is None or request.site.kind is not SiteKind.REAL:
+    if not plan.stopped_services or request.site.kind is not SiteKind.REAL:
         return None
-    consent = request.site.inventory.may_break(plan.target).get(plan.fault)
-    if consent and {target.name, target.short_name}.intersection(consent.units):
+    inventory = request.site.inventory
+    consent = inventory.may_break(plan.target).get(plan.fault)
+    units, keys = consent.units if consent else (), plan.targeted_services
+    if plan.named_service is not None:
+        keys = (plan.named_service.key,)
+    elif ALL not in units or units_allowed_by_role(inventory, plan.target, plan.fault, keys):
+        return None
+    names = [split_service_key(key)[0] for key in keys]
+    short_names = [name.removesuffix(".service") for name in names]
+    if not keys or {*names, *short_names} & {*units}:
         return None
     for report in request.views.get(plan.target, MachineClusterReport()).clusters:
         for member in () if report.needs_quorum else report.members:
             if member.hazard and member.stops_with(plan.stopped_services):
                 return (
                     f"{member.units[0]} on {plan.target} saves nothing, so this drill would erase "
-                    f"its entries that do not expire; add {target.short_name} to `exclude_units:`, "
+                    f"its entries that do not expire; add {short_names[-1]} to `exclude_units:`, "
                     "or name it in `units:` if they may be lost"
                 )
     return None

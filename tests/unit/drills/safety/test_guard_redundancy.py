@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.faults.base import AFFECTED, SERVICE
+from blackstart.model.faults.changes import RestartUnitStep
 from blackstart.model.site.consent_entry import Consent
 from tests.support.drills import guard_inputs
 from tests.support.states.cluster_views import owned_by, recorded, redis_data, redis_with, view
@@ -21,12 +22,15 @@ IN_PODMAN = f"container podman {ID}\nname db /\ncgroup /system.slice/db.service/
 def refusal(tmp_path):
     """Ask about restarting a service of box, which stands for the recorded host b."""
 
-    def ask(kind, outputs, name, *, affected=(), units=("all",)):
+    def ask(kind, outputs, name, *, affected=(), units=("all",), is_named=True):
         request = guard_inputs.request_for(tmp_path)
         service = {"name": name, "kind": "unit" if name.endswith(".service") else "container"}
         parameters = {SERVICE: service, AFFECTED: affected}
+        if not is_named:
+            parameters = {"changes": [RestartUnitStep(unit=name).model_dump()]}
         plan = replace(request.plan, fault=FAULT, target="box", parameters=parameters)
-        inventory, consent = request.site.inventory, Consent(until=date.max, units=[*units])
+        inventory, consent = request.site.inventory, Consent(until=date.max)
+        consent = consent.model_copy(update={"units": units})
         box = inventory.guests["box"].model_copy(update={"may_break": {FAULT: consent}})
         inventory = inventory.model_copy(update={"guests": inventory.guests | {"box": box}})
         views = {}
@@ -91,3 +95,19 @@ def test_all_does_not_erase_a_standalone_server(refusal):
     assert refusal("redis", standalone(UNSAVED), "db", units=("all", "db")) is None
     assert refusal("redis", standalone(redis_data(5000)), "db") is None
     assert refusal("redis", standalone(redis_data(9, expires=9, saves=False)), "db") is None
+
+
+@pytest.mark.parametrize(
+    ("owner", "target", "units", "is_refused"),
+    [
+        ("unit db.service", "db.service", ("all",), True),
+        ("unit db.service", "db.service", ("all", "db"), False),
+        ("unit db.service", "db.service", (), False),
+        (IN_DOCKER, "docker.service", ("all",), False),
+    ],
+)
+def test_all_does_not_let_a_custom_scenario_erase_a_server(
+    refusal, owner, target, units, is_refused
+):
+    outputs = owned_by(redis_with("second-primary", b=UNSAVED), owner)
+    assert bool(refusal("redis", outputs, target, units=units, is_named=False)) is is_refused
