@@ -94,8 +94,9 @@ class StateRegression(RecordWithFix):
 
     @property
     def has_remedy(self) -> bool:
-        """Return whether a command removes its cause, even if the owner must first approve it."""
-        return is_repair(self.fix) or bool(self.fix_is_preventive and kinds_of(self.fix))
+        """Return whether a command removes its cause, even one that is conditional or withheld."""
+        has_command = bool(kinds_of(self.fix) or self.lost_needs)
+        return is_repair(self.fix) or (self.fix_is_preventive and has_command)
 
     @property
     def text_with_fix(self) -> str:

@@ -168,7 +168,7 @@ CONTAINERS = Group(
         ),
         Case(
             name="trial-uses-the-port-of-a-stopped-container",
-            advice="--restart=unless-stopped instead of --rm",
+            advice="do not start it yet, because it may need this: mounted by hand",
             breaks="""
                 docker run -d --name prod --restart always --init -p 8083:80 \\
                     web /bin/busybox httpd -f -h /srv/www

@@ -264,7 +264,17 @@ def test_explain_command_prints_details_of_a_numbered_result_and_rejects_an_unkn
     home.verify()
     done = home.run("explain", "--inventory", "lab.yaml", "1")
     assert done.returncode == 0
-    for word in ("FAIL", "check", "problem", "evidence", "fix", "incident", "impact"):
+    for word in (
+        "FAIL",
+        "check",
+        "problem",
+        "evidence",
+        "fix",
+        "assumes",
+        "undo",
+        "incident",
+        "impact",
+    ):
         assert any(line.startswith(word) for line in done.stdout.splitlines()), word
     missing = home.run("explain", "--inventory", "lab.yaml", "999")
     start, _, last = missing.stderr.rpartition(" ")

@@ -13,6 +13,7 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.drills.safety import drill_cache
 from blackstart.drills.safety.open_faults import find_open_faults
+from blackstart.model.repairs.units import ENABLE_SERVICE
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill import allure_program, drill_pages
 from blackstart.reports.drill.allure import render
@@ -86,6 +87,23 @@ def test_passed_drills_on_the_rack_are_a_pass_whatever_another_site_has_failed(s
     page = overview()
     assert headline_of(page) == "PASS 1 drill: 1 passed"
     assert f'href="drills/{other}.html"' in page
+
+
+def test_every_view_of_a_fix_says_what_it_assumes_and_how_to_undo_it(site):
+    def disable_ledger(states):
+        unit = states["app"]["units"]["value"]["units"]["ledger.service"]
+        unit |= {"active": "inactive", "sub": "dead", "file": "disabled"}
+
+    drill = load_cpu(site, "app", change=disable_ledger)
+    pages = (
+        overview(),
+        render_page([INVENTORY], DRILLS),
+        (HTML / f"drills/{drill}.html").read_text(),
+    )
+    for text in map(text_of, pages):
+        assert "systemctl enable --now ledger.service" in text
+        assert ENABLE_SERVICE.assumes in text
+        assert ENABLE_SERVICE.undo in text
 
 
 def test_closed_finding_keeps_its_cause_repair_and_retest(site):

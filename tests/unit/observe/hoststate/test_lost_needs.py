@@ -6,6 +6,7 @@ import pytest
 
 from blackstart.model.repairs.permissions import make_executable
 from blackstart.model.repairs.starts import starts_something
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.volumes import read_lost_volumes
 from blackstart.observe.hoststate.assessment import assess
@@ -110,6 +111,17 @@ def test_fix_that_is_taken_from_a_check_is_withheld_too():
         before, after = states(had, units({APP: unit("failed", "failed")}) | {"mounts": mounts})
         fix = fix_for(APP, before.model_copy(update={"failed_checks": (check,)}), after)
         assert ("systemctl restart" in fix) is bool(mounts)
+
+
+def test_lost_volume_is_named_instead_of_the_advice_of_an_earlier_check():
+    check = FailedCheck(
+        name="containers_start_with_the_engine", problem="", fix=Fix.advice("x"), items=("wiki",)
+    )
+    before, after = states(
+        docker("running"), docker("exited"), lost_volumes={"/srv/data/db": "empty"}
+    )
+    fix = fix_for("wiki", before.model_copy(update={"failed_checks": (check,)}), after)
+    assert "/srv/data/db is empty" in fix
 
 
 @pytest.mark.parametrize("is_mutual", [False, True])
