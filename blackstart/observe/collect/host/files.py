@@ -17,6 +17,8 @@ from blackstart.drivers.sections import (
 from blackstart.observe.collect.host.subject import HIDDEN_FILE, HostFactTopic
 
 MOST_ROWS = 3000
+MAX_SCANNED_ROWS = 1_000_000
+"""The limit for a server's configuration, in which only the listen addresses are of interest."""
 SHELL_ROWS = 100
 """The number of lines after which starting awk costs less than reading on in the shell."""
 _BOUND_KEYS = (
@@ -28,7 +30,13 @@ _BOUND_KEYS = (
 """The settings that say where a server listens. Each is a shell pattern and an awk pattern."""
 
 _SH = ShellScriptFile(__file__)
-_SHOW = _SH("show", MOST_ROWS=MOST_ROWS, SHELL_ROWS=SHELL_ROWS, BOUND_KEYS="|".join(_BOUND_KEYS))
+_SHOW = _SH(
+    "show",
+    MOST_ROWS=MOST_ROWS,
+    MAX_SCANNED_ROWS=MAX_SCANNED_ROWS,
+    SHELL_ROWS=SHELL_ROWS,
+    BOUND_KEYS="|".join(_BOUND_KEYS),
+)
 
 
 def files_section(subjects: Iterable[HostFactTopic]) -> ScriptSection:

@@ -14,7 +14,8 @@
 # - network: interfaces, bridges and VLANs (these files also have wireless and tunnel keys)
 # A link to /dev/null masks a file with the same name elsewhere (systemd.network(5)).
 #
-# `read` makes a system call for each byte, so awk takes over in a server's long configuration.
+# `read` makes a system call for each byte, so awk takes over in a server's long configuration. It
+# reads on through a blocklist, of which it prints only the selected lines and `skip: COUNT`.
 show() {
     [ -f "$1" ] || [ "$1" -ef /dev/null ] || return 0
     printf 'file %s\n' "$1"
@@ -60,8 +61,11 @@ show() {
         case $line in *\\) before='\' ;; *) before='' ;; esac
         printf '%s:%s|\n' "$row" "$kept"
         [ "$2/$row" = bound/@SHELL_ROWS@ ] && command -v awk >/dev/null || continue
-        awk -v row="$row" '++row > @MOST_ROWS@ { print "cut: too long"; exit }
-            { print row ":" ($0 ~ /^[ \t]*(@BOUND_KEYS@)([ \t=:]|$)/ ? $0 : "") "|" }' ||
+        awk -v row="$row" '++row > @MAX_SCANNED_ROWS@ || printed > 2 * @MOST_ROWS@ { print "cut: too long"; exit }
+            { kept = /^[ \t]*(@BOUND_KEYS@)([ \t=:]|$)/ }
+            row > @MOST_ROWS@ && !kept { skipped++; next }
+            skipped { print "skip: " skipped; skipped = 0 }
+            { print row ":" (kept ? $0 : "") "|"; printed++ }' ||
             echo 'cut: awk failed'
         break
     done <"$1"

@@ -38,15 +38,18 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
 
     Each file begins with ``file NAME``, and each of its lines has the form ``NUMBER:LINE|``. The
     final ``|`` marks the true end, because the transport also splits at carriage returns and other
-    Unicode line breaks.
+    Unicode line breaks. ``skip: COUNT`` stands for lines that were left out on purpose.
     Raises ``IncompleteFileTransferError``.
     """
     found: dict[str, list[tuple[int, str]]] = {}
-    name, open_row = "", ""
+    name, open_row, next_number = "", "", 1
     for line in lines:
         if not open_row and line.startswith("file "):
             name = line.removeprefix("file ")
-            found[name] = []
+            found[name], next_number = [], 1
+            continue
+        if not open_row and line.startswith("skip: "):
+            next_number += int(line.removeprefix("skip: "))
             continue
         if not open_row and line.startswith("cut: "):
             raise IncompleteFileTransferError(f"{name}: {line.removeprefix('cut: ')}")
@@ -58,43 +61,50 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
             open_row = whole
             continue
         open_row = ""
-        found[name].append((int(match[1]), match[2][:-1]))
+        if int(match[1]) != next_number:
+            raise IncompleteFileTransferError(
+                f"{name}: lines were lost in the transfer of the file"
+            )
+        found[name].append((next_number, match[2][:-1]))
+        next_number += 1
     if open_row:
         raise IncompleteFileTransferError(f"{name}: the transfer of the file was cut off")
-    for path, rows in found.items():
-        if [number for number, _ in rows] != list(range(1, len(rows) + 1)):
-            raise IncompleteFileTransferError(
-                f"{path}: lines were lost in the transfer of the file"
-            )
     return {path: tuple(rows) for path, rows in found.items()}
 
 
-def split_unreadable(lines: Sequence[str]) -> tuple[list[str], list[str]]:
-    """Separate the lines of readable files from the paths and patterns of the others."""
+def split_unreadable(lines: Sequence[str]) -> tuple[list[str], dict[str, str]]:
+    """Return the lines of the complete files, and the error for each other path or pattern."""
     readable: list[str] = []
-    unreadable: list[str] = []
+    errors: dict[str, str] = {}
+    start = None
     for line in lines:
         # After a carriage return, a row continues on the next line with any text.
         continues = bool(readable) and bool(_ROW.match(readable[-1])) and readable[-1][-1] != "|"
-        if line == _UNREADABLE and readable and readable[-1].startswith("file "):
-            unreadable.append(readable.pop().removeprefix("file "))
+        if line.startswith("cut: ") and start is not None and not continues:
+            path, reason = readable[start].removeprefix("file "), line.removeprefix("cut: ")
+            errors[path] = NO_RIGHT + path if line == _UNREADABLE else f"{path}: {reason}"
+            del readable[start:]
+            start = None
         elif line.startswith(f"{HIDDEN_FILE}/") and not continues:
-            unreadable.append(line.removeprefix(HIDDEN_FILE))
+            path = line.removeprefix(HIDDEN_FILE)
+            errors[path] = NO_RIGHT + path
         else:
+            if line.startswith("file ") and not continues:
+                start = len(readable)
             readable.append(line)
-    return readable, unreadable
+    return readable, errors
 
 
 class _UnreadableFile(tuple[tuple[int, str], ...]):
-    """A placeholder for the lines of a file that the login cannot read.
+    """A placeholder for the lines of a file that is too long, or that the login cannot read.
 
     Any use of it raises ``Rejected``, so that only the facts that need this file become unknown.
     """
 
-    path = ""
+    error = ""
 
     def reject(self, *_: object) -> NoReturn:
-        raise Rejected(f"{NO_RIGHT}{self.path}")
+        raise Rejected(self.error)
 
     __iter__ = __len__ = __getitem__ = __contains__ = reject
 
@@ -104,11 +114,11 @@ def _parse_available_files(lines: Sequence[str]) -> Mapping[str, Rows]:
 
     Raises ``IncompleteFileTransferError``.
     """
-    readable, unreadable = split_unreadable(lines)
+    readable, errors = split_unreadable(lines)
     files = dict(read_files(readable))
-    for path in unreadable:
+    for path, error in errors.items():
         files[path] = placeholder = _UnreadableFile()
-        placeholder.path = path
+        placeholder.error = error
     return files
 
 

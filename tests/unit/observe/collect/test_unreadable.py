@@ -131,7 +131,7 @@ def test_only_the_facts_that_use_an_unreadable_file_are_unknown(top: Path) -> No
 
 def test_the_text_of_a_file_cannot_mark_another_as_unreadable() -> None:
     lines = ["file /etc/x", "1:a", "hidden /etc/fstab|"]
-    assert split_unreadable(lines) == (lines, [])
+    assert split_unreadable(lines) == (lines, {})
 
 
 def test_the_table_of_access_names_existing_sections() -> None:
