@@ -7,7 +7,6 @@ import os
 import posixpath
 import re
 import socket
-import subprocess
 import termios
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -16,6 +15,7 @@ from itertools import takewhile
 
 from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED, ProcessFileDescriptors
+from blackstart.observe.hoststate.agent.dns_unbound import LISTING_TOO_LONG, list_from_unbound
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, read_text, run_jobs
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -133,11 +133,11 @@ def read_daemons(services: RunningServices) -> Json:
 def _read_unbound(process: HostProcess) -> Json:
     found: Json = {}
     for kind in () if process.container else ("forward", "stub"):
-        with suppress(OSError):
-            command = ["unbound-control", f"list_{kind}s"]
-            listed = subprocess.run(command, capture_output=True, check=False, text=True).stdout
-            zones = re.findall(rf"(?m)^(\S+) IN {kind} (?!prime)", listed)
-            found |= {f"the {kind} zone {it} of Unbound": {} for it in zones}
+        lines = list_from_unbound(process, f"list_{kind}s")
+        if lines is None:
+            return {"failed": LISTING_TOO_LONG}
+        zones = re.findall(rf"(?m)^(\S+) IN {kind} (?!prime)", "\n".join(lines))
+        found |= {f"the {kind} zone {it} of Unbound": {} for it in zones}
     return found
 
 

@@ -30,8 +30,9 @@ _TABLES = (
     "oid >= 16384) tables"
 )
 _SETTINGS = "-c statement_timeout=5000"
-_MYSQL_STATUS = (
-    "select @@read_only; select table_schema, coalesce(sum(table_rows), 0) from "
+_MYSQL_READ_ONLY = "select @@read_only"
+_MYSQL_ROWS = (
+    "select table_schema, coalesce(sum(table_rows), 0) from "
     "information_schema.tables where engine != 'MEMORY' and table_schema not in "
     "('information_schema', 'performance_schema', 'mysql', 'sys') group by 1"
 )
@@ -151,6 +152,8 @@ def _read_mysql(process: HostProcess, *, may_connect: bool) -> Json:
     own = sorted(path for inode, path in sockets if f"socket:[{inode}]" in process.descriptors)
     if not (may_connect and client and own) or process.container or os.geteuid():
         return {"databases": databases}
+    # For its statistics, the server opens every table, which evicts those in use from its cache.
+    is_large = sum(schema["tables"] for schema in databases.values()) >= MOST_TABLES
     command = [
         client,
         "--no-defaults",
@@ -159,7 +162,7 @@ def _read_mysql(process: HostProcess, *, may_connect: bool) -> Json:
         "-S",
         own[0],
         "-BNe",
-        _MYSQL_STATUS,
+        _MYSQL_READ_ONLY if is_large else f"{_MYSQL_READ_ONLY}; {_MYSQL_ROWS}",
     ]
     try:
         reply = subprocess.run(command, capture_output=True, check=True, text=True, timeout=8)

@@ -42,6 +42,7 @@ class DnsServerConfig:
         forwarders: The other machines that get all other queries, at port 53.
         lease_files: The files in which the server may keep its DHCP leases.
         manager: The program that generates the configuration, if it is known.
+        gaps: The reason for each thing that was not read.
     """
 
     ports: set[int] = field(default_factory=lambda: {53})
@@ -50,6 +51,7 @@ class DnsServerConfig:
     forwarders: list[str] = field(default_factory=list)
     lease_files: list[str] = field(default_factory=list)
     manager: str = ""
+    gaps: dict[str, str] = field(default_factory=dict)
 
     def add_record(self, name: str, kind: str, value: str = "") -> None:
         """Add a record that belongs to no zone file."""
@@ -85,10 +87,12 @@ class DnsConfigFiles:
     Attributes:
         root: The directory to which the server has changed its root.
         directory: The directory at which relative paths begin.
+        is_truncated: Whether a limit has cut a file short.
     """
 
     root: str = ""
     directory: str = ""
+    is_truncated: bool = False
     _files_left: int = MAX_FILES
     _bytes_left: int = MAX_TOTAL_BYTES
 
@@ -118,6 +122,7 @@ class DnsConfigFiles:
     def _read_lines(self, path: str) -> bytes:
         limit = min(MAX_FILE_BYTES, self._bytes_left)
         data = self._read(path, limit)
+        self.is_truncated |= len(data) >= limit or self._files_left <= 0
         return data if len(data) < limit else data.rpartition(b"\n")[0]
 
     def _read(self, path: str, limit: int) -> bytes:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import islice
 
 from blackstart.linux.dns_zones import parse_zone
 from blackstart.observe.hoststate.agent.dns_config import (
@@ -17,7 +19,8 @@ from blackstart.observe.hoststate.agent.dns_config import (
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MAX_DEPTH = 8
-MAX_RUNTIME_RECORDS = 2000
+MAX_LISTED_LINES = 5000
+LISTING_TOO_LONG = "the listing takes too long, and Unbound answers no query meanwhile"
 _DEFAULT_FILES = tuple(
     f"{prefix}/etc/unbound/unbound.conf" for prefix in ("", "/usr/local", "/opt/unbound")
 )
@@ -39,6 +42,7 @@ def read_unbound(process: HostProcess) -> DnsServerConfig:
             clauses[-1][1].append((key, value))
         else:
             clauses.append((value, []))
+    is_large = files.is_truncated or sum(len(rows) for _, rows in clauses) > MAX_LISTED_LINES
     for clause, settings in clauses:
         name = dict(settings).get("name", "").rstrip(".").lower()
         if clause == "forward-zone" and not name:
@@ -51,7 +55,7 @@ def read_unbound(process: HostProcess) -> DnsServerConfig:
             elif key in ("port", "interface"):
                 config.add_ports([value.rpartition("@")[2]])
     if not process.container:
-        _add_local_data(config, _list_runtime_records(process))
+        _add_runtime_records(config, process, is_large=is_large)
     return config
 
 
@@ -82,11 +86,27 @@ def _add_local_data(config: DnsServerConfig, text: str) -> None:
     config.records += [record for record in records if record.kind not in ("SOA", "NS")]
 
 
-def _list_runtime_records(process: HostProcess) -> str:
-    """Return the local data of the running server, which includes what was added at run time."""
+def _add_runtime_records(config: DnsServerConfig, process: HostProcess, *, is_large: bool) -> None:
+    """Add the local data of the running server, which includes what was added at run time."""
+    lines = None if is_large else list_from_unbound(process, "list_local_data")
+    if lines is None:
+        config.gaps["the records that were added at run time"] = LISTING_TOO_LONG
+    else:
+        _add_local_data(config, "\n".join(lines))
+
+
+def list_from_unbound(process: HostProcess, listing: str) -> list[str] | None:
+    """Return the lines of a listing of ``unbound-control``, or ``None`` if it takes too long.
+
+    Unbound answers no query while it writes a listing. It stops as soon as the connection closes.
+    """
     options = ["-c", process.option("-c")] if process.option("-c") else []
-    with suppress(OSError, subprocess.SubprocessError):
-        command = ["unbound-control", *options, "list_local_data"]
-        listed = subprocess.run(command, capture_output=True, timeout=5, check=False).stdout
-        return "\n".join(listed.decode(errors="replace").splitlines()[:MAX_RUNTIME_RECORDS])
-    return ""
+    command = ["timeout", "-s", "KILL", "5", "unbound-control", *options, listing]
+    with suppress(OSError):
+        control = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        with control:
+            lines = [*islice(control.stdout or (), MAX_LISTED_LINES + 1)]
+        if len(lines) > MAX_LISTED_LINES or control.returncode == -signal.SIGKILL:
+            return None
+        return [line.decode(errors="replace").rstrip("\n") for line in lines]
+    return []

@@ -100,6 +100,7 @@ class RunningServices:
         for owner, found in self.configured.items():
             if "failed" in found:
                 self.failures[f"the configuration of {owner}"] = found["failed"]
+            self.gaps |= {f"{owner}: {item}": why for item, why in found.pop("gaps", {}).items()}
         if os.geteuid():
             self.gaps["the answers and data of other users' services"] = (
                 "reading them requires root"
@@ -227,6 +228,7 @@ class RunningServices:
                 forwarders = dict.fromkeys([*found.get("forwarders", ()), *dns.forwarders])
                 found["forwarders"] = [*forwarders][:MAX_FORWARDERS]
                 found["maas_records"] = found.get("maas_records") or maas_records(dns)
+                found["gaps"] = found.get("gaps", {}) | dns.gaps
             if process.name == "smbd":
                 found["shares"] |= read_smb_shares(process)
             elif process.name == "ganesha.nfsd":
