@@ -57,6 +57,7 @@ from blackstart.helpers.docker import declared_compose_projects
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
     NEEDS_ROOT_REASON,
+    SANDBOX_REASON,
     Fix,
     edit_file_command,
     join_fixes,
@@ -636,8 +637,9 @@ def test_services_accept_their_settings(host: str, host_boot_facts: BootFactsByH
     Redis, Mosquitto, Samba, Dovecot, BIND, Unbound, dnsmasq, chrony, WireGuard, nftables and saved
     iptables rules. Each checker runs with the user, environment and options of its unit. A checker
     that writes files runs only in a read-only mount namespace. If a checker lacks privileges or
-    times out, the result is unproven. Not checked: units with a root directory, bind mounts,
-    credentials or a dynamic user.
+    times out, the result is unproven. A checker that sends a request to any server but DNS is
+    stopped, which makes the result unproven without blocking. Not checked: units with a root
+    directory, bind mounts, credentials or a dynamic user.
     """
     facts = boot_facts(host_boot_facts, host)
     refused = value_of(facts.config_errors)
@@ -663,6 +665,7 @@ def test_services_accept_their_settings(host: str, host_boot_facts: BootFactsByH
             because=needs_root_cause(host)
             if {*unchecked.values()} == {NEEDS_ROOT_REASON}
             else None,
+            blocks=not all(why.startswith(SANDBOX_REASON) for why in unchecked.values()),
         )
 
 

@@ -16,8 +16,8 @@ EXPECTED = {
     "an optional program (pytest -rs names it)": (
         r"\b(kube-apiserver|etcd|kubectl|fence-agents|promtool|rpm|virsh|xz|bzip2|lz4|lzop)\b"
     ),
-    "a kernel feature: user namespaces, FUSE, tun, ICMP or IPv6": (
-        r"(user|network) namespace|\b(ICMP|ICMPv6|IPv6)\b"
+    "a kernel feature: user namespaces, FUSE, tun, seccomp, ICMP or IPv6": (
+        r"(user|network) namespace|\b(seccomp|ICMP|ICMPv6|IPv6)\b"
     ),
     "another file system": r"^temporary files are on |^the root of a container ",
     HISTORY: r"not in this clone's history",

@@ -18,7 +18,7 @@ from blackstart.checking.packages import (
     save_iptables_rules_fix,
 )
 from blackstart.linux.systemd import quote_units
-from blackstart.model.hosts.services import NEEDS_ROOT_REASON
+from blackstart.model.hosts.services import NEEDS_ROOT_REASON, SANDBOX_REASON
 from blackstart.model.results.cause import (
     first_cause_if_all_known,
     needs_root_cause,
@@ -35,6 +35,7 @@ __all__ = [
     "DAEMON_RELOAD_COMMAND",
     "EDITOR_COMMAND",
     "NEEDS_ROOT_REASON",
+    "SANDBOX_REASON",
     "Fix",
     "abbreviate_names",
     "add_drop_in_command",

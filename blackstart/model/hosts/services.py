@@ -8,6 +8,8 @@ from blackstart.model.values.observed import Record
 
 NEEDS_ROOT_REASON = "needs root"
 """The reason that the scripts give for what an unprivileged login cannot examine."""
+SANDBOX_REASON = "the sandbox stopped its test"
+"""The start of the reason for a configuration test that needs more than a read may do."""
 
 NeedKind = Literal[
     "user",

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 from functools import cache
 from pathlib import Path
 
 import pytest
+
+from blackstart.observe.collect.host import syscall_supervisor
 
 
 @cache
@@ -26,6 +29,19 @@ def need_namespaces(*namespaces: str) -> None:
     """Skip the test where it gets none."""
     if reason := refused(*namespaces):
         pytest.skip(reason)
+
+
+@cache
+def _has_syscall_supervisor() -> bool:
+    command = [sys.executable, "-IS", syscall_supervisor.__file__, "none", "true"]
+    status = subprocess.run(command, capture_output=True, timeout=60, check=False).returncode
+    return status != syscall_supervisor.NOT_STARTED
+
+
+def need_syscall_supervisor() -> None:
+    """Skip the test where the supervisor of configuration tests cannot load its filter."""
+    if not _has_syscall_supervisor():
+        pytest.skip("needs seccomp user notifications")
 
 
 may_mount = pytest.mark.skipif(bool(refused("mount")), reason=refused("mount"))

@@ -22,7 +22,7 @@ _RESERVED = {
     *("!", "{", "}"),
 }
 _RUNNERS = {"exec", "command", "env", "sudo", "nice", "xargs"}
-_RUNNERS |= {"as_service", "attempt", "check", "check_quietly"}  # of unit_settings.sh, checkers.sh
+_RUNNERS |= {"as_service", "attempt", "attempt_quietly", "check", "check_quietly", "start_test"}
 
 
 @dataclass(frozen=True)

@@ -124,7 +124,6 @@ ALLOWED |= {
     "awk": r'(?!.*(\bsystem\(|\| *getline|\bprintf? [^\n;}]*[^&|=] (>>?|\|) ["a-z]))' + ANY,
     # The body of `may` and `as_service`, whose arguments are checked where they are called.
     "setpriv": r"--reuid=\S+ --regid=\S+ --groups=\S+ test \$@",
-    "env": r"-i PATH=\$search HOME=\$home LC_ALL=C \$@",
     "$@": r"",
     "ip6tables": r"-w 2 -t filter -S",
 }
@@ -158,7 +157,12 @@ ALLOWED["bash"] = r"-c echo >/dev/udp/\S+/9; sleep 1 bash \$address"  # the disc
 ALLOWED["ping"] = r"-c 1 -w 1 \$address"
 ALLOWED["sed"] += r"|-n /nameserver/s/\^/resolver \$index /p \$file"
 # The same tests in containers; test_container_sandbox.py shows that they cannot write.
-ALLOWED["python3"] += r"|-IS -c \$container_sandbox (list \$pids|run \$pid (shared|none) \$@)"
+ALLOWED["python3"] += r"|-IS -c \$container_sandbox list \$pids"
+ALLOWED["python3"] += (
+    r"|-IS -c \$syscall_supervisor "
+    r"(none true|\$network python3 -IS -c \$container_sandbox run \$pid \$network \$@)"
+)
+ALLOWED["unshare"] = r"--net true"
 ALLOWED["$program"] += r"|\$@ -C data_directory"
 OFFLINE: dict[str, str] = {
     # Only in an empty network namespace, which ends with the command.

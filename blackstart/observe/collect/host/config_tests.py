@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from pathlib import Path
+from typing import Any, Literal
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
@@ -16,16 +17,36 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import Rejected
+from blackstart.model.hosts.services import NEEDS_ROOT_REASON, SANDBOX_REASON
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
-from blackstart.pace import paced
+from blackstart.pace import paced, paced_seconds
 from blackstart.runtime.redaction import mask_log_line
 
 _SH = ShellScriptFile(__file__)
-TEST_FUNCTIONS = _SH("checkers")
-_LINE = re.compile(r"(unchecked )?(\S+\.service) (.+)")
+_SUPERVISOR = Path(__file__).with_name("syscall_supervisor.py").read_text()
+Network = Literal["dns", "none"]
+"""What a configuration test may reach."""
+DAEMONS = (
+    "nginx|openresty|httpd|apache2|sshd|unbound|named|dnsmasq|haproxy|chronyd|mariadbd|mysqld|smbd"
+    "|nmbd|winbindd|redis-server|valkey-server|mosquitto|postgres|postmaster|php-fpm*|lighttpd"
+    "|caddy|dovecot"
+)
+"""A shell pattern for the daemons that ``by_binary`` tests."""
+OFFLINE, _UNSUPERVISED = "offline", "unsupervised"
+"""The lines that say that tests have no DNS, or that they run in an empty network namespace."""
+LOOKUP_ERROR = re.compile(
+    r"(?i)host not found|resol(ve|ution)|getaddrinfo|not known|invalid address|bad addr"
+)
+_NETWORK_ERROR = re.compile(
+    rf"{LOOKUP_ERROR.pattern}|unreachable|assign requested|connect|lua|perl|command|child|script"
+)
+"""Matches errors that an empty network namespace can cause, also in a configuration's own code."""
+NO_LOOKUPS = "looks up names, which `compare.requests` or `compare.exclude_ports` forbids"
+_NO_NETWORK = "it may need the network, which needs Linux 5.5, libseccomp 2.5 and Python 3.9"
+_LINE = re.compile(r"(?:(unchecked|sandboxed) )?(\S+\.service) (.+)")
 ENVIRONMENT_ERROR = re.compile(
     r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
     r"|Cannot allocate memory|Protocol not supported"
@@ -47,12 +68,23 @@ def clean_message(text: str) -> str:
 
 def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
     """Yield each unit, the message of its configuration test, and whether that test could run."""
-    for line in filter(None, lines):
+    for line in lines:
+        if line in ("", OFFLINE, _UNSUPERVISED):
+            continue
         match = _LINE.fullmatch(line)
         if match is None:
             raise UnexpectedOutputError(mask_log_line(line)[:80])
-        message = clean_message(match[3])
-        yield match[2], message, not (match[1] or ENVIRONMENT_ERROR.search(message))
+        result, unit, message = match[1], match[2], clean_message(match[3])
+        if result == "unchecked" or message == NEEDS_ROOT_REASON:
+            yield unit, message, False
+        elif result == "sandboxed":
+            yield unit, f"{SANDBOX_REASON}: {message}", False
+        elif OFFLINE in lines and LOOKUP_ERROR.search(message):
+            yield unit, f"{SANDBOX_REASON}: it {NO_LOOKUPS}", False
+        elif _UNSUPERVISED in lines and _NETWORK_ERROR.search(re.sub(r"\S*/\S*", "", message)):
+            yield unit, f"{SANDBOX_REASON}: {_NO_NETWORK} ({message})", False
+        else:
+            yield unit, message, not ENVIRONMENT_ERROR.search(message)
 
 
 def parse_rejected_configs(lines: Lines) -> dict[str, str]:
@@ -72,16 +104,30 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     }
 
 
-def _section(units: str) -> ScriptSection:
+def shell_functions(network: Network) -> str:
+    """Return the shell functions that schedule and run the tests."""
+    scheduler = _SH(
+        "scheduler",
+        SUPERVISOR=shlex.quote(_SUPERVISOR),
+        NETWORK=network,
+        BUDGET=paced_seconds(15),
+        PATIENCE=paced_seconds(2),
+    )
+    return scheduler + _SH("checkers")
+
+
+def _section(network: Network, units: str = "'*.service'") -> ScriptSection:
+    functions = shell_functions(network) + _SH("units", DAEMONS=DAEMONS)
     return shell_section(
         "refused",
         30,
-        with_read_only_mounts(for_each_service(TEST_FUNCTIONS + _SH("units"), units)),
+        with_read_only_mounts(for_each_service(functions, units, suffix=" 3>&1 | cat")),
         source="sshd -t, nginx -t and other services' configuration tests",
     )
 
 
-CHECKERS = HostFactTopic(_parse_facts, (_section("'*.service'"),))
+CHECKERS = HostFactTopic(_parse_facts, (_section("dns"),))
+WITHOUT_LOOKUPS = _section("none")
 
 
 def find_rejected_configs(runner: CommandRunner, host: str, units: Iterable[str]) -> dict[str, str]:
@@ -89,7 +135,7 @@ def find_rejected_configs(runner: CommandRunner, host: str, units: Iterable[str]
 
     Raises ``DriverError`` if the tests could not be run.
     """
-    section = _section(shlex.join(units))
+    section = _section("dns", shlex.join(units))
     answers = run(runner, host, (section,), timeout_s=TIMEOUT_S)
     rejected = FactParser(host, (section,), answers).fact(section.name, parse_rejected_configs)
     if rejected.value is None:

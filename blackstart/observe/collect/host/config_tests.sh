@@ -3,13 +3,40 @@
 # shellcheck disable=SC2154 # unit_settings.sh sets the variables
 # shellcheck disable=SC2034 # and reads some
 
+#: scheduler
+# Runs tests so that a slow one costs only its own time. The caller gives descriptor 3 a pipe, and
+# reads it to its end. container_config_tests.sh uses this part too.
+syscall_supervisor=@SUPERVISOR@ network=@NETWORK@
+[ $network != none ] || echo offline
+has_supervisor() { python3 -IS -c "$syscall_supervisor" none true 2>/dev/null; }
+seconds() { IFS=' ' read -r now _ </proc/uptime; now=${now%.*}; }
+# The time within which tests may start has this form so that it is scaled for slow hosts.
+budget='timeout -k 1 @BUDGET@ '; budget=${budget% }; budget=${budget##* }
+seconds; deadline=$((now + budget))
+# Starts a test, and waits a moment for it. A slower one continues beside those that follow.
+start_test() {
+    seconds
+    if [ "$now" -ge $deadline ]; then unchecked 'the time for configuration tests ran out'
+    else ("$@" 4>&1 >&3 &) | timeout -k 1 @PATIENCE@ cat; fi
+}
+
 #: checkers
 # Each configuration test runs with the daemon's user, environment and options, and starts nothing.
 # container_config_tests.sh uses this part too.
 refuse() { printf '%s %s\n' "$unit" "$1"; }
 unchecked() { printf 'unchecked %s %s\n' "$unit" "$1"; }
+sandboxed() { printf 'sandboxed %s %s\n' "$unit" "$1"; }
+# Records a checker's exit status. One that did not finish ends the test, which has its own shell.
+finish() {
+    status=$1
+    case $status in
+    123) sandboxed "${said##*"$nl"}"; exit ;;
+    124|137) unchecked 'the configuration test timed out'; exit ;;
+    esac
+}
 # Keeps a checker's output in `said`; true if it accepts the configuration.
-attempt() { said=$(as_service "$@" 2>&1); status=$?; [ $status -eq 0 ]; }
+attempt() { said=$(as_service "$@" 2>&1 3>&- 4>&-); finish $?; [ $status -eq 0 ]; }
+attempt_quietly() { said=$(as_service "$@" 2>&1 >/dev/null 3>&- 4>&-); finish $?; }
 # Reports the first error in `said`.
 rejected() {
     message=''
@@ -20,11 +47,8 @@ rejected() {
         message="$message${message:+ }$line"
         case $line in *:) ;; *) break ;; esac
     done
-    case $status in
-    124|137) unchecked 'the configuration test timed out'; return ;;
     # The checker is not installed, or a library is missing, which services.sh reports.
-    127) return ;;
-    esac
+    [ "$status" != 127 ] || return
     if [ "$own_uid" != 0 ]; then unchecked 'needs root'
     elif has capable && [ "${message#*ermission denied}" != "$message" ]; then :
     else refuse "${message:-its checker exits with status $status}"; fi
@@ -32,7 +56,7 @@ rejected() {
 check() { attempt "$@" || rejected; }
 # For checkers that print the configuration, which may contain passwords.
 check_quietly() {
-    said=$(as_service "$@" 2>&1 >/dev/null); status=$?
+    attempt_quietly "$@"
     # An older version may not have the option.
     case $status/$said in 0/*|*Usage*|*'invalid option'*) ;; *) rejected ;; esac
 }
@@ -72,8 +96,11 @@ values() {
 }
 check_nginx() {
     may_write || return
-    # After it has accepted the configuration, nginx opens logs, which may be anywhere.
-    attempt "$program" "$@" -t || case $said in *'syntax is ok'*'Read-only file system'*) ;; *) rejected ;; esac
+    # After it has accepted the configuration, nginx creates its directories and opens its logs.
+    attempt "$program" "$@" -t || case $said in
+    *'syntax is ok'*'Read-only file system'*) sandboxed 'it writes a file before it has opened all its logs' ;;
+    *) rejected ;;
+    esac
 }
 # Redis has no checker. It reads its file first, then stops at the invalid port that follows.
 check_redis() {
@@ -128,7 +155,8 @@ check_postgres() {
         esac
     fi
     # Only the running server can parse pg_hba.conf; this view reads the file as it is on disk.
-    port='' socket=''
+    # The query is our own, so it needs no isolation.
+    port='' socket='' isolation=''
     [ ! -r "$data/postmaster.pid" ] ||
         { read -r _; read -r _; read -r _; read -r port; read -r socket; } <"$data/postmaster.pid"
     [ -n "$socket" ] && attempt "${program%/*}/psql" -XAtw -h "$socket" -p "$port" -d postgres -c \
@@ -144,7 +172,10 @@ check_wireguard() {
     # Its messages quote the line, which may contain a key.
     case $said in *'parsing error'*) said=${said%%"$nl"*}; refuse "$1: ${said%%: *}" ;; esac
 }
+# The firewall's tools need the host's interfaces and sets, and run no code of their configuration.
+keep_network() { [ "$isolation" != namespace ] || isolation=''; }
 check_rules() {
+    keep_network
     [ ! -s "$2" ] || ! command -v "$1" >/dev/null || case $1 in
         iptables-restore) check iptables-restore --test "$2" ;;
         *) check ip6tables-restore --test "$2" ;;
@@ -153,7 +184,7 @@ check_rules() {
 # To print its help, the server reads its options. Its plugins must not find the real data.
 check_mariadb() {
     may_write || return
-    said=$(as_service "$program" "$@" --datadir=/tmp --help --verbose 2>&1 >/dev/null); status=$?
+    attempt_quietly "$program" "$@" --datadir=/tmp --help --verbose
     said=$(printf '%s\n' "$said" | grep -E 'unknown (variable|option)|Error while setting|in config file' |
         cut -d = -f 1)
     case $status/$said in 0/*|*/) ;; *) rejected ;; esac
@@ -170,7 +201,7 @@ by_binary() {
     named) option -t "$@"; root=$value; option -c "$@"; check named-checkconf ${root:+-t} $root $value ;;
     dnsmasq) check "$program" "$@" --test ;;
     haproxy) check "$program" -c "$@" ;;
-    nft) check "$program" -c "$@" ;;
+    nft) keep_network; check "$program" -c "$@" ;;
     chronyd) check_quietly "$program" "$@" -p ;;
     mariadbd|mysqld) check_mariadb "$@" ;;
     smbd|nmbd|winbindd) option -s "$@"; ! may_write || check_quietly testparm -s -l $value ;;
@@ -186,7 +217,16 @@ by_binary() {
 }
 
 #: units
-# Finds the test of each systemd service.
+# Finds the test of each systemd service. Without the supervisor, tests get an empty network namespace.
+if has_supervisor; then isolation=supervisor
+elif unshare --net true 2>/dev/null; then isolation=namespace; echo unsupervised
+else
+    as_service() {
+        if [ "$own_uid" = 0 ]; then echo 'the host supports neither a seccomp supervisor nor a network namespace'
+        else echo 'needs root'; fi >&2
+        exit 123
+    }
+fi
 # Prints the directory in /proc of each process of the unit that has this name.
 processes() {
     # shellcheck disable=SC2013 # IFS is a newline
@@ -228,6 +268,7 @@ check_maas_snap() {
 # MAAS reads the password of its database only when it starts. This logs in and runs no query.
 check_regiond() {
     changed /etc/maas/regiond.conf || return
+    isolation=''
     check /usr/bin/python3 -c '
 import sys, psycopg2, yaml
 try:
@@ -242,35 +283,37 @@ except yaml.YAMLError:
 except (OSError, psycopg2.Error) as error:
     sys.exit("/etc/maas/regiond.conf: %s" % error)'
 }
+check_postgres_cluster() {
+    cluster=${unit#*@}; cluster=${cluster%.service}
+    program=/usr/lib/postgresql/${cluster%%-*}/bin/postgres
+    cluster=/etc/postgresql/${cluster%%-*}/${cluster#*-}
+    [ "$state" = running ] && [ "$pid" != 0 ] || return
+    ! grep -qsE '^\s*(manual|disabled)' "$cluster/start.conf" || ! changed "$cluster/start.conf" ||
+        { refuse "$cluster/start.conf does not say auto"; return; }
+    if [ "$own_uid" = 0 ]; then become "$(stat -c %u "/proc/$pid")" || return; fi
+    check_postgres -D "$cluster"
+}
 # Test the services that a distribution's script starts.
 by_script() {
     case $program in
-    /usr/sbin/apachectl|/usr/sbin/apache2ctl) ! may_write || check "$program" -t ;;
-    /usr/bin/pg_ctlcluster)
-        cluster=${unit#*@}; cluster=${cluster%.service}
-        program=/usr/lib/postgresql/${cluster%%-*}/bin/postgres
-        cluster=/etc/postgresql/${cluster%%-*}/${cluster#*-}
-        [ "$state" = running ] && [ "$pid" != 0 ] || return
-        ! grep -qsE '^\s*(manual|disabled)' "$cluster/start.conf" || ! changed "$cluster/start.conf" ||
-            { refuse "$cluster/start.conf does not say auto"; return; }
-        if [ "$own_uid" = 0 ]; then become "$(stat -c %u "/proc/$pid")" || return; fi
-        check_postgres -D "$cluster" ;;
-    /usr/sbin/regiond) check_regiond ;;
-    /usr/bin/wg-quick) [ "$1" != up ] || check_wireguard "$2" ;;
+    /usr/sbin/apachectl|/usr/sbin/apache2ctl) ! may_write || start_test check "$program" -t ;;
+    /usr/bin/pg_ctlcluster) start_test check_postgres_cluster ;;
+    /usr/sbin/regiond) start_test check_regiond ;;
+    /usr/bin/wg-quick) [ "$1" != up ] || start_test check_wireguard "$2" ;;
     /etc/init.d/dnsmasq|/usr/share/dnsmasq/systemd-helper)
         value=$(grep -hs '^CONFIG_DIR=' /etc/default/dnsmasq | tr -d "\"'")
-        [ "$unit" != dnsmasq.service ] || check dnsmasq --test ${value:+"--conf-dir=${value##*=}"} ;;
-    /usr/lib/systemd/scripts/chronyd-starter.sh) program=/usr/sbin/chronyd; check_quietly "$program" "$@" -p ;;
+        [ "$unit" != dnsmasq.service ] || start_test check dnsmasq --test ${value:+"--conf-dir=${value##*=}"} ;;
+    /usr/lib/systemd/scripts/chronyd-starter.sh) program=/usr/sbin/chronyd; start_test check_quietly "$program" "$@" -p ;;
     /usr/sbin/netfilter-persistent)
-        check_rules iptables-restore /etc/iptables/rules.v4
-        check_rules ip6tables-restore /etc/iptables/rules.v6 ;;
-    /usr/libexec/iptables/iptables.init) check_rules iptables-restore /etc/sysconfig/iptables ;;
+        start_test check_rules iptables-restore /etc/iptables/rules.v4
+        start_test check_rules ip6tables-restore /etc/iptables/rules.v6 ;;
+    /usr/libexec/iptables/iptables.init) start_test check_rules iptables-restore /etc/sysconfig/iptables ;;
     esac
 }
 examine() {
     case $unit in
-    maas-dhcpd*|isc-dhcp-server*|dhcpd.service|dhcpd[46].service) check_dhcpd; return ;;
-    snap.maas.*) if [ "$own_uid" = 0 ]; then check_maas_snap; else unchecked 'needs root'; fi; return ;;
+    maas-dhcpd*|isc-dhcp-server*|dhcpd.service|dhcpd[46].service) start_test check_dhcpd; return ;;
+    snap.maas.*) if [ "$own_uid" = 0 ]; then start_test check_maas_snap; else unchecked 'needs root'; fi; return ;;
     esac
     [ $# -gt 0 ] && ! has isolated && ! has dynamic && locate "$1" "$search" && [ -x "$found" ] || return
     program=$found; shift
@@ -278,5 +321,6 @@ examine() {
     ! has unresolved || return
     has privileged || [ "$own_uid" != 0 ] || become "$user" || return
     if [ "$own_uid" != 0 ]; then case $program in /usr/*|/sbin/*|/bin/*|/etc/*) ;; *) return ;; esac; fi
-    if is_binary "$program"; then by_binary "$@"; else by_script "$@"; fi
+    if is_binary "$program"; then case ${program##*/} in @DAEMONS@|nft) start_test by_binary "$@" ;; esac
+    else by_script "$@"; fi
 }

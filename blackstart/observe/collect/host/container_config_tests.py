@@ -1,6 +1,7 @@
 """Run the configuration tests of the daemons in Docker and Podman containers.
 
-The tests are those of ``config_tests.sh``; ``container_sandbox.py`` confines them.
+The tests are those of ``config_tests.sh``; ``container_sandbox.py`` and ``syscall_supervisor.py``
+confine them.
 """
 
 from __future__ import annotations
@@ -17,34 +18,32 @@ from blackstart.drivers.sections import (
     UnexpectedOutputError,
     shell_section,
 )
-from blackstart.model.hosts.services import ContainerConfigTests
+from blackstart.model.hosts.services import SANDBOX_REASON, ContainerConfigTests
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.config_tests import (
+    DAEMONS,
     ENVIRONMENT_ERROR,
-    TEST_FUNCTIONS,
+    LOOKUP_ERROR,
+    NO_LOOKUPS,
+    OFFLINE,
+    WITHOUT_LOOKUPS,
+    Network,
     clean_message,
+    shell_functions,
 )
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import PROGRAM_S
-from blackstart.pace import paced_seconds
 
 _SH = ShellScriptFile(__file__)
 _SANDBOX = Path(__file__).with_name("container_sandbox.py").read_text()
-_DAEMONS = (
-    "nginx|openresty|httpd|apache2|sshd|unbound|named|dnsmasq|haproxy|chronyd|mariadbd|mysqld|smbd"
-    "|redis-server|valkey-server|mosquitto|postgres|postmaster|php-fpm.*|lighttpd|caddy|dovecot"
-)
-_LINE = re.compile(r"(tested|unchecked|refused) (\S+) ?(.*)")
+_LINE = re.compile(r"(tested|unchecked|sandboxed|refused) (\S+) ?(.*)")
 _SANDBOX_ERROR = re.compile(
     r"(?i)permission denied|unable to (open|create)|address (already )?in use"
     r"|cannot assign requested|cannot bind|network is unreachable|try again|/proc/|/dev/(std|fd/)"
 )
 """Matches errors that the sandbox can cause, or the privileges that a daemon has since dropped."""
-_LOOKUP_ERROR = re.compile(r"(?i)host not found|resolve|getaddrinfo|not known|invalid address")
 _DNS_PORT = 53
-_OFFLINE = "offline"
-_NO_LOOKUPS = "its test looks up names, which `compare.requests` or `compare.exclude_ports` forbids"
 
 
 def parse_container_config_tests(lines: Lines) -> ContainerConfigTests:
@@ -53,7 +52,7 @@ def parse_container_config_tests(lines: Lines) -> ContainerConfigTests:
     errors: dict[str, str] = {}
     gaps: dict[str, str] = {}
     for line in lines:
-        if line in ("", _OFFLINE):
+        if line in ("", OFFLINE):
             continue
         match = _LINE.fullmatch(line)
         if match is None:
@@ -61,10 +60,12 @@ def parse_container_config_tests(lines: Lines) -> ContainerConfigTests:
         result, name, message = match[1], match[2], clean_message(match[3])
         if result == "tested":
             tested.add(name)
+        elif result == "sandboxed":
+            gaps[name] = f"{SANDBOX_REASON}: {message}"
         elif result == "unchecked" or ENVIRONMENT_ERROR.search(message):
             gaps[name] = message or "the configuration test did not run"
-        elif _OFFLINE in lines and _LOOKUP_ERROR.search(message):
-            gaps[name] = _NO_LOOKUPS
+        elif OFFLINE in lines and LOOKUP_ERROR.search(message):
+            gaps[name] = f"its test {NO_LOOKUPS}"
         elif _SANDBOX_ERROR.search(message):
             gaps[name] = message
         else:
@@ -77,27 +78,24 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"container_configs": reader.fact("container_configs", parse_container_config_tests)}
 
 
-def _section(network: str) -> ScriptSection:
+def _section(network: Network) -> ScriptSection:
     script = (
-        _SH("find_daemons", DAEMONS=_DAEMONS, SANDBOX=shlex.quote(_SANDBOX))
-        + (f"echo {_OFFLINE}\n" if network == "none" else "")
-        + TEST_FUNCTIONS
-        + _SH("each_container", SECONDS=PROGRAM_S, BUDGET=paced_seconds(15), NETWORK=network)
+        _SH("find_daemons", NAMES=DAEMONS.replace("*", ".*"), SANDBOX=shlex.quote(_SANDBOX))
+        + shell_functions(network)
+        + _SH("each_container", SECONDS=PROGRAM_S)
     )
     source = "nginx -t and other configuration tests, in read-only copies of containers"
     return shell_section("container_configs", 30, script, source=source)
 
 
 CONTAINER_CONFIG_TESTS = HostFactTopic(_parse_facts, (_section("none"),))
-_WITH_NETWORK = _section("shared")
+_WITH_LOOKUPS = _section("dns")
 
 
 def with_name_lookups(
     sections: tuple[ScriptSection, ...], inventory: Inventory
 ) -> tuple[ScriptSection, ...]:
-    """Give the tests their containers' networks, if the inventory allows DNS queries."""
-    if not inventory.compare.requests or _DNS_PORT in inventory.compare.exclude_ports:
-        return sections
-    return tuple(
-        _WITH_NETWORK if section.name == _WITH_NETWORK.name else section for section in sections
-    )
+    """Let the tests on hosts and in containers use DNS if, and only if, the inventory allows it."""
+    allows_dns = inventory.compare.requests and _DNS_PORT not in inventory.compare.exclude_ports
+    variant = _WITH_LOOKUPS if allows_dns else WITHOUT_LOOKUPS
+    return tuple(variant if section.name == variant.name else section for section in sections)

@@ -3,12 +3,13 @@
 A host runs this file as root with ``python3 -c``, so it must work on Python 3.9.
 
     list PID...                      print the daemons among these processes, with their arguments
-    run PID NETWORK PROGRAM ARG...   run a program; NETWORK is ``shared`` or ``none``
+    run PID NETWORK PROGRAM ARG...   run a program; NETWORK is ``none`` for an empty namespace
 
 The image is untrusted. The program gets the daemon's user namespace, ids, cgroup, seccomp profile
 and security label, a subset of its capabilities, and a read-only copy of its mounts. Its PID and
 IPC namespaces are new, so it cannot reach the daemon's processes, and its children end with it.
-If any of that fails, nothing runs, and the exit status is ``NOT_RUN``.
+If any of that fails, nothing runs, and the exit status is ``NOT_RUN``. The mode ``run``
+is started by ``syscall_supervisor.py``, which restricts what the program can reach.
 """
 
 from __future__ import annotations
@@ -258,12 +259,21 @@ def compile_seccomp(library: ctypes.CDLL, profile: dict[str, Any]) -> ctypes.c_v
     return context
 
 
-def join_cgroup(daemon: Daemon) -> None:
-    """Adopt the daemon's resource limits and device rules, unless that could exhaust its memory."""
+def find_cgroup(daemon: Daemon) -> str:
+    """Return the directory of the daemon's cgroup, unless a test would be frozen in it."""
     cgroup = re.search(r"(?m)^0::(/.*)", read(f"{daemon.process}/cgroup"))
     if cgroup is None or not os.path.exists("/sys/fs/cgroup/cgroup.controllers"):
         raise SandboxError("needs cgroup v2")
-    directory = path = f"/sys/fs/cgroup{cgroup[1]}"
+    path = f"/sys/fs/cgroup{cgroup[1]}"
+    with suppress(FileNotFoundError):
+        if "frozen 1" in read(f"{path}/cgroup.events"):
+            raise SandboxError("it is paused")
+    return path
+
+
+def join_cgroup(daemon: Daemon) -> None:
+    """Adopt the daemon's resource limits and device rules, unless that could exhaust its memory."""
+    directory = path = find_cgroup(daemon)
     needed = max(MIN_FREE_MEMORY, int(daemon.status["RssAnon"][0]) << 10)
     while directory.startswith("/sys/fs/cgroup/"):
         with suppress(FileNotFoundError):
@@ -340,7 +350,7 @@ def drop_privileges(status: dict[str, list[str]], user_namespace: int | None) ->
 def execute(daemon: Daemon, command: list[str], *, has_network: bool, is_quiet: bool) -> NoReturn:
     """Confine this process, the first of a new PID namespace, and replace it with the command."""
     profile = daemon.spec["linux"].get("seccomp")
-    inherited = int(read_status("/proc/self")["Seccomp_filters"][0])
+    inherited = int(read_status("/proc/self")["Seccomp_filters"][0]) - 1  # without the supervisor's
     if int(daemon.status["Seccomp_filters"][0]) > inherited + bool(profile):
         raise SandboxError("the daemon has a seccomp filter of its own")
     library = ctypes.CDLL("libseccomp.so.2")
@@ -403,7 +413,7 @@ def run(pid: str, network: str, *command: str) -> int:
             os.setsid()
             os.dup2(writer, 1)
             os.dup2(writer, 2)
-            execute(daemon, list(command), has_network=network == "shared", is_quiet=is_quiet)
+            execute(daemon, list(command), has_network=network != "none", is_quiet=is_quiet)
         except Exception as error:
             os.write(2, os.fsencode(describe(error)))
         finally:

@@ -199,7 +199,7 @@ function report(    at, i, count, name, chosen, order, main, value) {
 nl='
 '
 search=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-own_uid=$(id -u)
+own_uid=$(id -u) isolation=''
 has() { case "$flags " in *" $1 "*) ;; *) return 1 ;; esac; }
 # Whether a file changed after the service started.
 changed() {
@@ -257,16 +257,21 @@ find_workdir() {
 }
 # Runs a program as that user, in the directory and environment of the service. The variables go
 # through a pipe: they may be secret, and those that the user controls must not affect root.
+# config_tests.sh sets `isolation`, which keeps the program from reaching servers.
 # It may replace the shell, so call it only as the whole of a command substitution.
 as_service() {
     find_workdir
     set -- sh -c 'cd "$1" 2>/dev/null; shift; while IFS= read -r line; do export "$line"; done; exec "$@"' \
         sh "$workdir" "$@"
     [ -z "$uid" ] || set -- setpriv --reuid="$uid" --regid="$gid" --groups="$gids" "$@"
-    [ -n "$variables" ] ||
-        exec timeout -k 1 @SECONDS@ env -i PATH="$search" HOME="$home" LC_ALL=C "$@" </dev/null
-    printf '%s' "$variables" |
-        timeout -k 1 @SECONDS@ env -i PATH="$search" HOME="$home" LC_ALL=C "$@"
+    set -- env -i PATH="$search" HOME="$home" LC_ALL=C "$@"
+    # shellcheck disable=SC2154 # config_tests.sh sets them
+    case $isolation in
+    supervisor) set -- python3 -IS -c "$syscall_supervisor" "$network" "$@" ;;
+    namespace) set -- unshare --net "$@" ;;
+    esac
+    [ -n "$variables" ] || exec timeout -k 1 @SECONDS@ "$@" </dev/null
+    printf '%s' "$variables" | timeout -k 1 @SECONDS@ "$@"
 }
 each_service() {
     cd / || exit

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.collect.host import container_sandbox
+from blackstart.observe.collect.host import container_sandbox, syscall_supervisor
+from blackstart.observe.collect.host.config_tests import CHECKERS
 from blackstart.observe.collect.host.container_config_tests import (
     CONTAINER_CONFIG_TESTS,
     with_name_lookups,
@@ -62,13 +63,14 @@ def sandbox(tmp_path: Path) -> Iterator[Sandbox]:
         (tmp_path / "pid").write_text(pid)
 
         def run(
-            *command: str, seccomp: object = None, network: str = "none"
+            *command: str, seccomp: object = None, network: str = "none", setup: str = ":"
         ) -> subprocess.CompletedProcess[str]:
             (tmp_path / "config.json").write_text(
                 json.dumps(spec | {"linux": {"seccomp": seccomp}})
             )
-            cgroups = 'mount -t cgroup2 cgroup2 /sys/fs/cgroup; exec "$@"'
-            python = [sys.executable, "-IS", container_sandbox.__file__, "run", pid, network]
+            cgroups = f'mount -t cgroup2 cgroup2 /sys/fs/cgroup; {setup}; exec "$@"'
+            python = [sys.executable, "-IS", syscall_supervisor.__file__, network]
+            python += [sys.executable, "-IS", container_sandbox.__file__, "run", pid, network]
             words = ["unshare", "--mount", "sh", "-c", cgroups, "sh", *python, *command]
             return subprocess.run(words, capture_output=True, text=True, timeout=60, check=False)
 
@@ -108,27 +110,42 @@ def test_a_program_sees_the_file_that_the_next_start_mounts(
     assert Path(f"/proc/{pid}/root{tmp_path}/mounted.conf").read_text() == "old\n"
 
 
+def test_a_paused_container_is_not_entered(sandbox: Sandbox, tmp_path: Path) -> None:
+    pid = (tmp_path / "pid").read_text()
+    original = Path(f"/proc/{pid}/cgroup").read_text().rpartition("0::")[2].strip()
+    paused = f"/sys/fs/cgroup{original}/paused-{pid}"
+    freeze = (
+        f"mkdir {paused}; echo {pid} >{paused}/cgroup.procs; echo 1 >{paused}/cgroup.freeze; "
+        f"until grep -q 'frozen 1' {paused}/cgroup.events; do sleep 0.01; done"
+    )
+    try:
+        result = sandbox("echo", "ran", setup=freeze)
+    finally:
+        sandbox("true", setup=f"echo {pid} >{paused}/../cgroup.procs; rmdir {paused}")
+    assert (result.returncode, result.stderr) == (container_sandbox.NOT_RUN, "it is paused")
+
+
 def test_an_image_cannot_start_the_python_of_the_host(sandbox: Sandbox, tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("/proc/self/exe")
     assert sandbox("link", "-V").returncode == container_sandbox.NOT_RUN
 
 
-@pytest.mark.parametrize("network", ["shared", "none"])
+@pytest.mark.parametrize("network", ["dns", "none"])
 def test_the_network_is_joined_on_request(sandbox: Sandbox, tmp_path: Path, network: str) -> None:
     namespace = Path(f"/proc/{(tmp_path / 'pid').read_text()}/ns/net").readlink()
     joined = sandbox("readlink", "/proc/self/ns/net", network=network).stderr.strip()
     assert joined.startswith("net:")
-    assert (joined == str(namespace)) == (network == "shared")
+    assert (joined == str(namespace)) == (network == "dns")
 
 
 @pytest.mark.parametrize(
     ("compare", "network"),
-    [({}, "shared"), ({"requests": False}, "none"), ({"exclude_ports": [53]}, "none")],
+    [({}, "dns"), ({"requests": False}, "none"), ({"exclude_ports": [53]}, "none")],
 )
 def test_the_inventory_decides_on_lookups(compare: dict[str, object], network: str) -> None:
     nodes = {"host1": {"address": "192.0.2.10", "role": "host"}}
     inventory = Inventory.model_validate(
         {"site": "lab", "domain": "lab.test", "nodes": nodes, "compare": compare}
     )
-    (section,) = with_name_lookups(CONTAINER_CONFIG_TESTS.sections, inventory)
-    assert f'run "$pid" {network} ' in section.line
+    sections = with_name_lookups((*CONTAINER_CONFIG_TESTS.sections, *CHECKERS.sections), inventory)
+    assert [f" network={network}\n" in section.line for section in sections] == [True, True]

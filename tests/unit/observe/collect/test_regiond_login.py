@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drivers.sections import ShellScriptFile
 from blackstart.observe.collect.host import config_tests, unit_settings
 from blackstart.observe.collect.host.config_tests import parse_rejected_configs
 from tests.support.hosts.local_runner import LocalRunner
@@ -38,12 +39,13 @@ def rejection(top: Path, conf: str, *, edited: bool = True) -> str | None:
     started = top / f"invocation:{UNIT}"
     started.touch()
     os.utime(started, (time.time() + (-60 if edited else 60),) * 2)
-    shell = Path(config_tests.__file__).with_suffix(".sh").read_text()
+    shell = config_tests.shell_functions("dns")
+    shell += ShellScriptFile(config_tests.__file__)("units", DAEMONS=config_tests.DAEMONS)
     settings = Path(unit_settings.__file__).with_suffix(".sh").read_text()
     helpers = settings[settings.index("has() {") : settings.index("each_service() {")]
     script = f"""{helpers}{shell}
 nl='\n'; IFS=$nl; set -f; unit={UNIT} own_uid=0 search=$PATH program=/usr/sbin/regiond
-variables=PYTHONPATH={top}$nl; by_script; true"""
+variables=PYTHONPATH={top}$nl; by_script 3>&1 | cat"""
     for old, new in {
         "/etc/maas/": f"{top}/",
         "/run/systemd/units/": f"{top}/",
