@@ -26,8 +26,17 @@ def kinds_of(fix: str) -> list[FixKind]:
     return [kinds_by_name()[name] for name in names if name in kinds_by_name()]
 
 
+def assumptions_of(fix: str) -> list[str]:
+    """Return what must be true for each change of a fix to be right."""
+    return list(dict.fromkeys(kind.assumes for kind in kinds_of(fix)))
+
+
+def undo_steps_of(fix: str) -> list[str]:
+    """Return how to revert each change of a fix, the last one first."""
+    return list(dict.fromkeys(kind.undo for kind in reversed(kinds_of(fix))))
+
+
 def assumptions_and_undo(fix: str) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each assumption of a fix, and for each step that undoes it."""
-    kinds = kinds_of(fix)
-    yield from (("assumes", text) for text in dict.fromkeys(kind.assumes for kind in kinds))
-    yield from (("undo", text) for text in dict.fromkeys(kind.undo for kind in reversed(kinds)))
+    yield from (("assumes", text) for text in assumptions_of(fix))
+    yield from (("undo", text) for text in undo_steps_of(fix))

@@ -10,6 +10,8 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.drills.safety.journal_append import TOLD
 from blackstart.model.hypervisors.restore_points import KNOWN, UPGRADE_JUDGEMENT, LatestBackupRecord
+from blackstart.model.repairs.catalogue import assumptions_of, kinds_of, undo_steps_of
+from blackstart.model.results.fixes import for_pasting
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast import report as forecast
@@ -144,6 +146,13 @@ def _add_verdict_section(body: Element, recorded: RecordedDrill, summary: DrillS
     if gist.to_do:
         SubElement(body, "h2").text = "What to do"
         bullet_list(body, gist.to_do)
+    fixes = dict.fromkeys(judgement.fix for judgement in summary.invariants)
+    rows = [
+        (for_pasting(fix), " ".join(assumptions_of(fix)), " ".join(undo_steps_of(fix)))
+        for fix in fixes
+        if kinds_of(fix)
+    ]
+    table(body, "Before you paste a command", ("command", "assumes", "undo"), rows)
 
 
 def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -> Iterable[Row]:
