@@ -24,6 +24,7 @@ from blackstart.drills.workloads.running import POLL_S, RunningWorkload
 from blackstart.drivers.base import Clock, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Refusal
+from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results import workloads as results
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -66,7 +67,10 @@ class DrillWorkloads:
                 name=name, host=canary.host, path=canary.path, directory=directory
             )
             self._canaries[name] = CanaryClient(site, location)
-            texts.append(f"canary {name}: writes to {location}, and removes that afterwards")
+            texts.append(
+                f"canary {name}: writes to {location}, and removes that afterwards; backups and "
+                f"synchronisation will see these files unless they exclude {CANARY_PREFIX}*"
+            )
         if site.simulated and texts:
             names = ", ".join([*(workload.name for workload in self.declared), *self._canaries])
             texts = [f"a simulation runs no workload or canary: {names}"]

@@ -32,6 +32,9 @@ AUTOMOUNT_RETRY_S = 20
 """The pause after a failed automount, which would otherwise reach its unit's start limit."""
 SIGKILL = 9
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
+FILE_MODE, DIRECTORY_MODE = 0o644, 0o755
+"""Everyone may read, or a backup that runs as another user would fail. The modes are set only at
+creation: a later chmod could be redirected by whoever may write to the path."""
 
 
 def content_of(key: str) -> bytes:
@@ -82,7 +85,7 @@ def transfer(directory: int, key: str, flags: int) -> bytes:
 
 def transfer_once(directory: int, key: str, flags: int) -> bytes:
     """Write and flush a file if the flags create it; otherwise return its content."""
-    descriptor = os.open(key, flags | os.O_NOFOLLOW, 0o600, dir_fd=directory)
+    descriptor = os.open(key, flags | os.O_NOFOLLOW, FILE_MODE, dir_fd=directory)
     try:
         with mmap.mmap(-1, FILE_SIZE) as buffer:  # O_DIRECT needs aligned memory
             if not flags & os.O_CREAT:
@@ -167,7 +170,7 @@ class CanaryDirectory:
     def create(self, parent: int) -> None:
         """Create the directory if it is missing; the fault may have lost it."""
         try:
-            os.mkdir(self.name, 0o700, dir_fd=parent)
+            os.mkdir(self.name, DIRECTORY_MODE, dir_fd=parent)
             self.is_durable = False
         except FileExistsError:
             pass
@@ -241,6 +244,7 @@ class Worker:
 def main(path: str, name: str) -> None:
     """Serve requests until standard input ends or stays silent."""
     os.chdir("/")
+    os.umask(0)
     directory = CanaryDirectory(path, name)
     worker = Worker(directory)
     os.write(1, b"ok\n")

@@ -80,6 +80,25 @@ def test_removal_leaves_nothing_and_no_write_follows(tmp_path, client, workload)
     assert not [*tmp_path.iterdir()]
 
 
+@pytest.mark.parametrize("umask", [0o000, 0o027, 0o077])
+def test_everyone_can_read_and_only_the_owner_can_write(tmp_path, umask):
+    previous = os.umask(umask)
+    try:
+        with client_for(tmp_path) as client:
+            client.locate()
+            client.workload(0).write(KEYS[0])
+    finally:
+        os.umask(previous)
+    paths = (tmp_path / NAME, tmp_path / NAME / KEYS[0])
+    assert [stat.S_IMODE(path.stat().st_mode) & 0o777 for path in paths] == [0o755, 0o644]
+
+
+def test_directory_that_was_moved_into_place_stays_private(tmp_path, client):
+    (tmp_path / NAME).mkdir(0o700)
+    client.workload(0).write(KEYS[0])
+    assert not (tmp_path / NAME).stat().st_mode & 0o077
+
+
 def test_removal_keeps_other_files(tmp_path, client, workload):
     (tmp_path / NAME / "photo.jpg").touch()
     with pytest.raises(Rejected, match="not empty"):
