@@ -392,7 +392,7 @@ def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None
         raise UsageError(
             f"{file} was not changed, because the merged inventory would be invalid:\n{error}"
         ) from error
-    write_atomically(text, file)
+    write_atomically(text, file, verbatim=True)
     click.echo(
         f"added {count(sum(map(len, new.values())), 'entry', 'entries')} to {file}", err=True
     )

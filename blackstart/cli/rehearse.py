@@ -355,7 +355,7 @@ def _run_as_drills(
     words = [shipped_argument(OWN.format(name)) for name in own]
     if whole is not None and whole.turns:
         planned.parent.mkdir(parents=True, exist_ok=True)
-        write_atomically(whole.model_dump_json(), planned)
+        write_atomically(whole.model_dump_json(), planned, verbatim=True)
         scenario = SCENARIO if whole.turns[0].lost is None else LOST
         if any(copy.upgrade for copy in whole.turns[0].copies):
             scenario = UPGRADE

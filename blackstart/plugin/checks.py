@@ -23,6 +23,7 @@ from blackstart.model.results.finding import (
     Severity,
     valid_acceptances,
 )
+from blackstart.model.results.fixes import Fix, map_text
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.printable import printable
@@ -34,7 +35,7 @@ from blackstart.plugin.accounting import (
 )
 from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL
-from blackstart.runtime.redaction import mask
+from blackstart.runtime.redaction import REDACTED, mask, mask_record
 from blackstart.runtime.shipped import shipped_module_name
 
 WHERE = " +  where "
@@ -103,7 +104,7 @@ class FindingsPlugin:
         error = call.excinfo.value if call.excinfo else None
         endings = verified_results(item, error) if is_shipped(item) else [(None, error)]
         found = [
-            finding_of(item, raised, self._inventory.site, self._names, target)
+            _masked(finding_of(item, raised, self._inventory.site, self._names, target))
             for target, raised in endings
         ]
         self.found += found
@@ -167,7 +168,8 @@ class FindingsPlugin:
             session.exitstatus = Unproven.exit_code
         if self._file is not None:
             part = self._file.with_name(self._file.name + ".part")
-            part.write_bytes(FINDINGS.dump_json(tuple(self.found), indent=1) + b"\n")
+            text = FINDINGS.dump_json(tuple(self.found), indent=1).decode()
+            part.write_text(f"{mask_record(text)}\n", "utf-8")
             part.replace(self._file)
 
 
@@ -239,11 +241,24 @@ def finding_of(
         return Finding(verdict=Verdict.FAIL, problem=_describe_assertion(str(error)), **said)
     # A check that crashed has observed nothing, so the site neither passes nor fails.
     if not isinstance(error, BlackstartError):
-        reason = mask(f"the check crashed: {error!r}")
-        return Finding(verdict=Verdict.UNPROVEN, problem=reason, **said)
+        return Finding(verdict=Verdict.UNPROVEN, problem=f"the check crashed: {error!r}", **said)
     problem, fix = (error.problem, error.fix) if isinstance(error, Unproven) else (str(error), "")
     said |= {"problem": problem, "fix": fix, "because": error.because}
     return Finding(verdict=Verdict.UNPROVEN, **said)
+
+
+def _masked(finding: Finding) -> Finding:
+    """Mask a finding's messages. A fix that loses a secret becomes advice: it cannot be pasted."""
+    fix = finding.fix
+    if mask(fix) != fix:
+        fix = Fix.parse(map_text(fix, mask)).as_advice(f"replace {REDACTED} with its value")
+    reason = finding.not_applicable
+    messages = {
+        "problem": finding.problem and mask(finding.problem),
+        "evidence": tuple(map(mask, finding.evidence)),
+        "not_applicable": reason and mask(reason),
+    }
+    return finding.model_copy(update={**messages, "fix": fix})
 
 
 def _target_of_check(item: pytest.Item, site: str) -> tuple[str, bool]:
@@ -265,14 +280,13 @@ def _describe_assertion(text: str) -> str:
     """Extract a one-line problem from the text of a failed assertion.
 
     That is the user's message if there is one, and otherwise the compared values and their source.
-    Secrets are masked, because the values may quote a host.
     """
-    lines = text.splitlines() or ["an assertion failed without a message"]
+    lines = mask(text).splitlines() or ["an assertion failed without a message"]
     if not lines[0].startswith("assert "):
         own = takewhile(lambda line: not line.startswith("assert "), lines)
-        return mask(" ".join(map(str.strip, own)))
+        return " ".join(map(str.strip, own))
     source = next((line for line in lines if line.startswith(WHERE)), "")
-    return mask(lines[0] + f" ({source.removeprefix(WHERE)})" * bool(source))
+    return lines[0] + f" ({source.removeprefix(WHERE)})" * bool(source)
 
 
 def _describe_check(item: pytest.Item) -> str:

@@ -58,6 +58,7 @@ from blackstart.plugin.fact_fixtures import (
 )
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.local_host import LocalHostWarningPlugin
+from blackstart.plugin.masking import MaskingPlugin
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import ExitCodePlugin
 from blackstart.plugin.pytest_private import require_supported_pytest, set_missing_option_defaults
@@ -397,6 +398,8 @@ def pytest_configure(config: pytest.Config) -> None:
 def _register_result_plugins(config: pytest.Config) -> None:
     exit_codes = ExitCodePlugin()
     config.pluginmanager.register(exit_codes, "blackstart-outcomes")
+    masking = MaskingPlugin(config.stash.get(INVENTORY, None))
+    config.pluginmanager.register(masking, "blackstart-masking")  # later, so it sees reports first
     config.stash[RESULTS] = ScenarioRecordPlugin(config.stash.get(INVENTORY, None), exit_codes)
     config.pluginmanager.register(config.stash[RESULTS], "blackstart-results")
     if config.getoption("plan") or SIMULATED in config.stash:

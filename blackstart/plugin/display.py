@@ -13,10 +13,10 @@ from typing import IO, TYPE_CHECKING
 
 import pytest
 
-from blackstart.model.values.printable import printable
 from blackstart.plugin.targets import lacks_target
+from blackstart.runtime.redaction import mask
 from blackstart.ui.heartbeat import ProgressHeartbeat
-from blackstart.ui.streams import can_redraw
+from blackstart.ui.streams import can_redraw, sanitize
 
 if TYPE_CHECKING:
     from blackstart.drills.engine.observers import CompositeDrillObserver
@@ -106,7 +106,7 @@ class TerminalOutputPlugin:
             reporter.ensure_newline()
             if self._config.get_terminal_writer().width_of_current_line:  # a progress letter
                 reporter.write_line("")
-            reporter.write_line(printable(line))
+            reporter.write_line(sanitize(line))
             reporter.flush()  # so that a log file gets it immediately, too
 
     def uncaptured(self) -> AbstractContextManager[None]:
@@ -127,7 +127,7 @@ class TerminalOutputPlugin:
 
         if self._log_descriptor is not None:
             text = f"{self._step} ({time.monotonic() - self._step_began:.0f} s so far)"
-            os.write(self._log_descriptor, f"{printable(format_line('', text))}\n".encode())
+            os.write(self._log_descriptor, f"{sanitize(format_line('', text))}\n".encode())
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection(self) -> Generator[None, object, object]:
@@ -254,7 +254,7 @@ def _line_appender(file: Path) -> Callable[[str], None]:
 
     def append(line: str) -> None:
         with file.open("a", encoding="utf-8") as log:
-            log.write(f"{line}\n")
+            log.write(f"{mask(line)}\n")
 
     return append
 

@@ -21,7 +21,6 @@ from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.builder import boot_inputs
 from blackstart.reports.drill.previous_times import past_drills
-from blackstart.runtime.redaction import mask
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -36,7 +35,7 @@ def _write_forecast(request: pytest.FixtureRequest) -> Iterator[None]:
     try:
         calculate = _prepare_forecast(request)
     except Exception as error:  # if the site caused it, the checks report it too
-        calculate = partial(ExplainedForecast, error=mask(describe_error(error)))
+        calculate = partial(ExplainedForecast, error=describe_error(error))
     yield
     expectation = calculate()
     with suppress(OSError, ValueError):

@@ -56,4 +56,4 @@ def _observe_site(request: pytest.FixtureRequest) -> None:
     if inventory.dhcp and seen.hosts:
         with suppress(Unproven):  # the checks report that the site could not be read
             seen = with_dhcp_offers(site, request.getfixturevalue("facts"), seen)
-    write_private(Path(config.getoption("observations")), seen.model_dump_json())
+    write_private(Path(config.getoption("observations")), seen.model_dump_json(), verbatim=True)

@@ -13,7 +13,7 @@ import pytest
 from blackstart.errors import BlackstartError, Refusal, Unproven, UsageError
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.printable import printable
-from blackstart.runtime.redaction import mask, redact
+from blackstart.runtime.redaction import mask
 
 EXIT_CODE, REASONS, REFUSED = "blackstart_exit_code", "blackstart_reasons", "blackstart_refused"
 """Attributes of a failed report: the exit code of its error, the reasons that the drill's own
@@ -42,10 +42,7 @@ class ExitCodePlugin:
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """Count a test's outcome by the exit code of its error, and remove secrets from its report.
-
-        This is the innermost hook, so that no other hook sees the secrets.
-        """
+        """Count a test's outcome by the exit code of its error, and shorten its report."""
         error = call.excinfo.value if call.excinfo else None
         # For a check with a plain assert, the text of the assertion is the finding.
         asserted = isinstance(error, AssertionError) and item.get_closest_marker("check")
@@ -55,15 +52,13 @@ class ExitCodePlugin:
         report = yield
         self.passed += report.passed and report.when == "call"
         self.skipped += report.skipped
-        report.sections = [(name, redact(text)) for name, text in report.sections]
         on_site = item.config.getoption("inventory") is not None
         if on_site:
             report.sections = [(name, printable(text)) for name, text in report.sections]
         if on_site and isinstance(report.longrepr, tuple):
             report.longrepr = (*report.longrepr[:2], printable(report.longrepr[2]))
         if report.failed:
-            without_secrets = mask if HAS_RESULT in item.stash and not ours else redact
-            shown = without_secrets(str(error) if ours else report.longreprtext)
+            shown = mask(str(error)) if ours else report.longreprtext
             if on_site and printable(message := f"{error}") != message:
                 shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
             if shown != report.longreprtext:  # show the reason, not the traceback
@@ -145,8 +140,8 @@ def _unshown_reasons(report: pytest.TestReport, error: BaseException | None) -> 
     if getattr(error, "in_summary", False):
         return []
     if isinstance(error, Refusal):
-        return [redact(reason) for reason in error.reasons]
-    return [redact(str(getattr(report.longrepr, "reprcrash", None) or report.longreprtext))]
+        return [*map(mask, error.reasons)]
+    return [str(getattr(report.longrepr, "reprcrash", None) or report.longreprtext)]
 
 
 def _is_drill_failure(error: BaseException | None) -> bool:

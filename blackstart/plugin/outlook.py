@@ -37,7 +37,7 @@ from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
 from blackstart.plugin.targets import lacks_target, target_of
-from blackstart.runtime.redaction import mask
+from blackstart.runtime.redaction import mask_record
 
 DATED_GUARDS = frozenset({"consent", "window"})
 """The guards that decide for the time of the run."""
@@ -65,10 +65,11 @@ class RunPrecheckPlugin:
         try:
             obstacles = tuple(self._find_obstacles(session))
         except BlackstartError as error:
-            obstacles = (RunRefusalReason(key="error", text=mask(str(error))),)
+            obstacles = (RunRefusalReason(key="error", text=str(error)),)
         notes = tuple(describe_file_matches(session.config, session.items))
         outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes)
-        Path(session.config.getoption("outlook")).write_text(outlook.model_dump_json(), "utf-8")
+        text = mask_record(outlook.model_dump_json())
+        Path(session.config.getoption("outlook")).write_text(text, "utf-8")
         return True
 
     def _find_obstacles(self, session: pytest.Session) -> Iterator[RunRefusalReason]:
@@ -117,7 +118,7 @@ def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[Ru
         if answer.blocks_drill:
             label = f"{guard.name}, as of that run" if is_dated else guard.name
             yield RunRefusalReason(
-                key=f"{item.name} {guard.name}", text=mask(f"{label}: {answer.refusal}")
+                key=f"{item.name} {guard.name}", text=f"{label}: {answer.refusal}"
             )
 
 

@@ -6,13 +6,17 @@ pytest changes the private one, a run ends at its start, before anything is arme
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Set
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
 PYTEST_MODULES = "_pytest."
 """The prefix of the modules that implement pytest's own hooks and fixtures."""
+_LONGEST_REPR = 20_000
+"""Of a longer ``repr``, such as that of a site, only the beginning is converted and shown."""
 UNSUPPORTED = (
     "blackstart cannot look up fixtures in pytest {version} ({reason}), so nothing was run or "
     "changed; upgrade blackstart, or install a tested pytest: pip install 'pytest>=8.4,<9.3'"
@@ -66,6 +70,32 @@ def set_missing_option_defaults(config: pytest.Config) -> None:
     if pytest.version_tuple < (9,):
         for name, default in vars(config._parser.parse_known_args([])).items():
             vars(config.option).setdefault(name, default)
+
+
+def convert_before_shortening(convert: Callable[[str], str]) -> Callable[[], None]:
+    """Apply a function to each ``repr`` in a failure before pytest cuts out its middle.
+
+    Returns a function that undoes this.
+    """
+    from _pytest._io.saferepr import SafeRepr, saferepr_unlimited
+
+    original = SafeRepr.repr
+
+    def converted_repr(self: SafeRepr, value: object) -> str:
+        complete = saferepr_unlimited(value)
+        converted = convert(complete[:_LONGEST_REPR])
+        if converted == complete:
+            return original(self, value)
+        is_short = self.maxsize is None or len(converted) <= self.maxsize
+        return converted if is_short else f"{converted[: self.maxsize]}..."
+
+    SafeRepr.repr = converted_repr  # type: ignore[method-assign,assignment]
+    return partial(setattr, SafeRepr, "repr", original)
+
+
+def log_file_handler(config: pytest.Config) -> logging.Handler | None:
+    """Return the handler behind ``--log-file``, unless pytest's logging plugin is disabled."""
+    return getattr(config.pluginmanager.get_plugin("logging-plugin"), "log_file_handler", None)
 
 
 def require_supported_pytest(session: pytest.Session) -> None:

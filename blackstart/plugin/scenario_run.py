@@ -29,7 +29,6 @@ from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.update import reread_drills
 from blackstart.reports.history.record import DrillHistoryEntry, read_stored_drill
 from blackstart.runtime.shipped import shipped_module_name
-from blackstart.secrets import register_secrets
 
 NOT_CALLED = "the test's function did not run to its end, so it proves nothing"
 
@@ -53,14 +52,7 @@ class ScenarioRun:
         self._is_expected_to_fail = False
         self._was_called = False
         self._is_shown = False
-        is_custom = shipped_module_name(item.path) is None
-        if inventory is not None and is_custom and site_kind_of(item) is SiteKind.REAL:
-            register_secrets(inventory.model_dump())
-        results = item.config.getoption("allure_report_dir", None)
-        self._allure = AllureRecorder(
-            item.config.invocation_params.dir / results if results else None,
-            dict(item.config.getoption("allure_link_pattern", ())),
-        )
+        self._allure = AllureRecorder(dict(item.config.getoption("allure_link_pattern", ())))
         allure_commons.plugin_manager.register(self._allure)
         self._thread_hook = threading.excepthook
         threading.excepthook = self._record_thread_error

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.plugin.display import DISPLAY
-from blackstart.runtime.redaction import mask
 from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
@@ -58,7 +57,7 @@ class _ListingRunner:
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
         if _is_called_by_user():
-            self.commands[mask(f"to {host}: {command}")] += 1
+            self.commands[f"to {host}: {command}"] += 1
         return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
 
     def forget(self, host: str) -> None:

@@ -12,6 +12,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from blackstart.runtime.redaction import mask_record
+
 FILE, DIRECTORY = 0o600, 0o700
 
 
@@ -68,8 +70,13 @@ def private_file(file: int, directory: Path) -> None:
             os.fchown(file, *heir)
 
 
-def write_private(path: Path, content: str | bytes) -> None:
-    """Write a file atomically, readable only by its owner. Raises ``OSError``."""
+def write_private(path: Path, content: str | bytes, *, verbatim: bool = False) -> None:
+    """Write a file atomically, readable only by its owner. Raises ``OSError``.
+
+    Secrets in a text are masked, unless it is ``verbatim``. Bytes are written as they are.
+    """
+    if isinstance(content, str) and not verbatim:
+        content = mask_record(content)
     part = path.with_name(f"{path.name}.part")
     part.unlink(missing_ok=True)
     made = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, FILE)

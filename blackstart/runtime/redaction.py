@@ -1,25 +1,57 @@
 """Removes secrets from everything that is shown or stored.
 
-``blackstart.secrets`` registers each secret that it resolves. A server may echo what it was sent (a
-proxy's debug page, or MAAS rejecting a signature), so every error text goes through ``redact``.
-Secrets in the output of hosts can be recognised only by their form, so evidence goes through
-``without_secrets``, and a program's log or error text through ``mask_output``.
+``mask`` is the boundary: the terminal, logs, the journal, reports and notifications each apply it
+to what they write, so other code need not. It knows the secrets that ``blackstart.secrets`` has
+resolved, and the forms in ``secret_forms``. Call it earlier only on a text that is about to be cut,
+which could destroy a secret's form, or that is compared with a stored one.
+
+``mask_output`` and ``redact_config_lines`` remove more, from logs and files that a finding quotes.
+They would damage other text, so the code that reads those applies them.
 """
 
 from __future__ import annotations
 
+import html
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from functools import cache, lru_cache
-from typing import Any
-from urllib.parse import quote
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, quote_plus
 
 from blackstart.runtime.echoes import LEFT_OUT, without_echoes, without_excerpts
+from blackstart.runtime.secret_forms import (
+    PRIVATE_KEY,
+    REDACTED,
+    is_secret_entry,
+    replace_secret_forms,
+)
+
+if TYPE_CHECKING:
+    from xml.etree.ElementTree import Element
+
+__all__ = [
+    "REDACTED",
+    "SHORTEST",
+    "is_text",
+    "mask",
+    "mask_bytes",
+    "mask_element",
+    "mask_log_line",
+    "mask_output",
+    "mask_record",
+    "redact",
+    "redact_config_lines",
+    "register_secret",
+    "without_secrets",
+]
 
 SHORTEST = 4
 """The minimum length of a secret. Removing shorter ones from text would reveal them."""
-REDACTED = "<secret>"
+_COLOUR = r"(?:\x1b|\\{1,4}(?:x1b|u001b)|#x1B)\[[\d;]*m"
+"""Matches a terminal's colour, also as ``repr``, JSON and JUnit XML escape it."""
+_IDENTIFIER = r"[\w.@/-]*|[\d:.TZ+-]+"
+"""Matches a name, a path, a digest or a time."""
 
 _known: set[str] = set()
 
@@ -33,122 +65,140 @@ def register_secret(secret: str) -> None:
     tail = secret.partition("=")[2]
     for part in (secret, *secret.splitlines(), *([tail] if len(tail) >= 2 * SHORTEST else [])):
         if len(part) >= SHORTEST:
-            _known.update({part, quote(part, safe=""), json.dumps(part)[1:-1]})
+            encoded = part.encode(errors="surrogateescape")
+            _known.update({part, quote(encoded, safe=""), quote_plus(encoded), html.escape(part)})
+            _known.update({json.dumps(part)[1:-1], repr(part)[1:-1], repr(encoded)[2:-1]})
+            _known.add(repr(f'"{part}')[2:-1])  # among double quotes, repr escapes single ones
 
 
 def redact(text: str) -> str:
     """Replace every registered secret in ``text`` with ``<secret>``."""
     for secret in sorted(_known, key=len, reverse=True):
-        text = text.replace(secret, REDACTED)
+        if secret in text:  # a secret such as "secret" must not match an earlier replacement
+            text = REDACTED.join(part.replace(secret, REDACTED) for part in text.split(REDACTED))
     return text
-
-
-# "pass" can be a key, but it is also a verb, as in "it does not pass: VLAN 5".
-_NAMED = (
-    r"(?:pass(?:word|wd|phrase|code)|(?<!not )pass|pwd|secret|token|psk|credentials?"
-    r"|(?:api|access|private|preshared|secret|auth)[_-]?key)"
-)
-_VALUE = rf"""(?:"[^"]*"|'[^']*'|{LEFT_OUT}|[^\s,;&"']+)"""
-_PASSWORD_OPTIONS = {
-    r"ipmitool": "Pky",
-    r"mosquitto_(?:pub|sub|rr)|sqlcmd|zip|unzip": "P",
-    r"ipmipower|ipmiconsole|ipmi-[a-z-]+|bmc-[a-z]+": "pk",
-    r"upscmd|upsrw|racadm|7z[ar]?|(?:docker|podman) login": "p",
-    r"mongo(?:sh|dump|restore|export|import)?": "p",
-    r"redis-cli|valkey-cli": "a",
-    r"ldap(?:search|add|modify|delete|whoami|passwd)": "w",
-    r"snmp(?:get|set|walk|bulkget|bulkwalk|getnext|trap)": "cAX",
-}
-"""The short options that take a password, by program. Other programs use them for other things."""
-_NEXT_ARGUMENT = r"""(?:["'],\s*|\s*)"""
-"""Matches what follows an option in a command line, or in a list of arguments."""
-_ARGUMENT = rf"""(?:"[^"]*"|'[^']*'|{REDACTED}|\S+)"""
-_PRIVATE_KEY = r"-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*-----|\Z)"
-"""Matches a key in PEM, even without its end."""
-_SHAPES = (
-    (_PRIVATE_KEY, ""),
-    # https://TOKEN@host, //user:PASSWORD@host; the password may contain an @.
-    (r"(https?://)[^\s/:@\"']+@", r"\1{}@"),
-    (r"(//[^\s/:@\"']*:)[^\s\"']*@", r"\1{}@"),
-    # A Telegram bot's token, a JSON Web Token, and URLs that grant access by themselves.
-    (r"((?:/bot|(?<![\w:]))\d{8,12}(?::|%3A))[\w-]{30,}", r"\1{}"),
-    (r"\beyJ[\w-]{8,}\.[\w-]{8,}\.[\w-]*", ""),
-    (r"(/api/webhooks?/|hooks\.slack\.com/|hc-ping\.com/|tailscale\.com/a/)[\w/-]{8,}", r"\1{}"),
-    # Authorization: Basic ..., and a token without its header.
-    (r"((?:proxy-)?authorization[\"']?\s*[:=]\s*[\"']?)[^\"'\n]+", r"\1{}"),
-    (r"(\bbearer\s+)[^\s\"']+", r"\1{}"),
-    (r"(\bbasic\s+)[a-z0-9+/]{8,}=*", r"\1{}"),
-    # curl -u user:PASSWORD, mount -o user=name%PASSWORD, sshpass -p PASSWORD
-    (r"((?<!\S)(?:-u|-U|--user|--proxy-user)[\s=]*[\"']?[^\s:\"'%]+[:%])[^\s\"']+", r"\1{}"),
-    (r"(\buser(?:name)?=[^\s,%]+%)[^\s,]+", r"\1{}"),
-    (r"(\b(?:sshpass|mysql\w*|mariadb\w*)\s(?:.*\s)?-p\s*)[^\s]+", r"\1{}"),
-    # ipmitool -P PASSWORD
-    *(
-        (
-            rf"""(\b(?:{program})["',]*\s(?:[^\n;|&]*?\s)??["']?-(?-i:{option}){_NEXT_ARGUMENT})"""
-            rf"{_ARGUMENT}",
-            r"\1{}",
-        )
-        for program, options in _PASSWORD_OPTIONS.items()
-        for option in options
-    ),
-    # ['--password', 'PASSWORD']
-    (rf"""(["']--?[\w-]*{_NAMED}["'],\s*){_ARGUMENT}""", r"\1{}"),
-    # --password PASSWORD, "password": "PASSWORD", MY_TOKEN=...
-    (rf"((?<!\S)--?[\w-]*{_NAMED}\s+){_VALUE}", r"\1{}"),
-    (rf"({_NAMED}(?:[_-]\w+|\d+)?[\"']?\s*[:=]\s*){_VALUE}", r"\1{}"),
-)
-_PRIVATE_NAME = rf"{_NAMED}\d*$"
 
 
 def mask(text: str) -> str:
-    """Replace the registered secrets in ``text``, and anything that looks like a secret."""
-    return _mask_secret_patterns(redact(text))
+    """Replace the registered secrets in a text, and everything that has the form of a secret.
 
-
-@lru_cache(maxsize=2048)
-def _mask_secret_patterns(text: str) -> str:
-    """Replace everything that matches a pattern of secrets.
-
-    The result is cached, because evidence repeats its texts.
+    A JSON document or line stays valid. A text without a secret is returned as it is, and so is
+    one that has been masked.
     """
-    for pattern, replacement in _secret_patterns():
-        if pattern.search(text):  # much faster than a substitution without a match
-            text = pattern.sub(replacement, text)
-    return text
+    masked = _mask_json(text, lambda data: _mask_data(data, mask, mask_keys=True))
+    if masked is None:
+        parts = re.split(r"(?m)^(\{.*\})$", text)  # every second part may be a line of JSON
+        if len(parts) == 1 or parts[1] == text:
+            masked = _mask_text(text)
+        else:
+            masked = "".join(map(mask, parts))
+    return text if masked == text else masked  # keep the type of a subclass
 
 
-@cache
-def _secret_patterns() -> tuple[tuple[re.Pattern[str], str], ...]:
-    """Compile the patterns on first use, because every pytest run imports this module."""
-    return tuple(
-        (re.compile(shape, re.IGNORECASE), left.replace("{}", REDACTED) or REDACTED)
-        for shape, left in _SHAPES
+def mask_record(text: str) -> str:
+    """Apply ``mask`` to the messages in a file that blackstart writes, which is usually JSON.
+
+    Identifiers stay, so that the file can be read back even if a host is called "token", or a
+    password is "critical".
+    """
+    masked = _mask_json(
+        text, lambda data: _mask_data(data, _mask_message, mask_keys=True, by_name=False)
     )
+    return mask(text) if masked is None else masked
 
 
-@lru_cache(maxsize=2048)
-def _is_secret_key(key: str) -> bool:
-    return re.search(_PRIVATE_NAME, key, re.IGNORECASE) is not None
+def mask_bytes(content: bytes) -> bytes:
+    """Apply ``mask`` to the content of a file, unless it is binary."""
+    if not is_text(content):
+        return content
+    return mask(content.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+
+
+def is_text(content: bytes) -> bool:
+    """Return whether content is text, by Git's rule: its beginning has no NUL."""
+    return b"\0" not in content[:8000]
+
+
+def mask_element(root: Element) -> None:
+    """Apply ``mask`` to the texts and attributes of an HTML or XML tree, in place."""
+    for element in root.iter():
+        if element.tag != "style":
+            element.text = element.text and mask(element.text)
+        element.tail = element.tail and mask(element.tail)
+        for name, value in element.items():
+            if not value.startswith("data:image/"):
+                element.set(name, mask(value))
 
 
 def without_secrets(value: Any) -> Any:
-    """Apply ``mask`` to every string in JSON-like data.
+    """Apply ``mask`` to every value in JSON-like data.
 
     A string whose key names a secret is replaced completely.
     """
-    if isinstance(value, str):
-        return mask(value)
-    if isinstance(value, Mapping):
-        return {
-            key: REDACTED
-            if isinstance(item, str) and _is_secret_key(str(key))
-            else without_secrets(item)
-            for key, item in value.items()
-        }
-    if isinstance(value, list | tuple):
-        return [without_secrets(item) for item in value]
-    return value
+    return _mask_data(value, mask, mask_keys=False)
+
+
+def _mask_text(text: str) -> str:
+    plain = re.sub(_COLOUR, "", text) if "[" in text else text
+    if plain != text:  # colours may separate a name from its value
+        masked = mask(plain)
+        return text if masked == plain else masked
+    return replace_secret_forms(redact(text))
+
+
+def _mask_message(text: str) -> str:
+    return text if re.fullmatch(_IDENTIFIER, text) else mask(text)
+
+
+def _mask_json(text: str, convert: Callable[[Any], Any]) -> str | None:
+    """Convert the data of a JSON document, and keep its layout; ``None`` for any other text."""
+    if not re.match(r"\s*[{\[]", text):
+        return None
+    try:
+        data = json.loads(text)
+        masked = convert(data)
+    except (ValueError, RecursionError):
+        return None
+    if masked == data:
+        return text
+    indent = re.match(r"\s*.\n( +)", text)
+    document = json.dumps(masked, indent=indent and indent[1], ensure_ascii=text.isascii())
+    return text.replace(text.strip(), document)
+
+
+def _mask_data(
+    value: Any, mask_string: Callable[[str], str], *, mask_keys: bool, by_name: bool = True
+) -> Any:
+    """Mask the strings in data; with ``by_name``, also those that their keys mark as secrets."""
+
+    def convert(item: Any, key: object = "") -> Any:
+        if isinstance(item, str):
+            return REDACTED if by_name and is_secret_entry(str(key), item) else mask_string(item)
+        if isinstance(item, Mapping):
+            return {
+                _mask_message(name) if mask_keys else name: convert(member, name)
+                for name, member in item.items()
+            }
+        if isinstance(item, list | tuple):
+            members = [convert(member) for member in item]
+            return _mask_arguments(members, str(key)) if by_name else members
+        return item
+
+    return convert(value)
+
+
+def _mask_arguments(items: list[Any], key: str) -> list[Any]:
+    """Mask the strings that their neighbours mark as secrets, as in a command's arguments."""
+    if len(items) < 2 or not all(isinstance(item, str) for item in items):
+        return items
+    prefix = "auth=" if key == "auth" else ""
+    # An item with spaces may be a whole message, whose rules must not reach the next item.
+    words = [item if re.fullmatch(r"\S+(?: \S+){0,3}", item) else "" for item in items]
+    with suppress(ValueError):
+        text = replace_secret_forms(prefix + json.dumps(words, ensure_ascii=False))
+        masked = zip(items, words, json.loads(text.removeprefix(prefix)), strict=True)
+        return [item if after == before else after for item, before, after in masked]
+    return items
 
 
 # Redaction of log lines, in which a program may print a secret without naming it.
@@ -198,7 +248,7 @@ def mask_output(text: str) -> str:
 
     Call this before lines are joined or cut, because an excerpt is recognised by its neighbours.
     """
-    lines = re.sub(_PRIVATE_KEY, REDACTED, redact(text)).split("\n")
+    lines = re.sub(PRIVATE_KEY, REDACTED, redact(text)).split("\n")
     return "\n".join(map(mask_log_line, without_excerpts(lines)))
 
 

@@ -17,6 +17,7 @@ from typing import Self, TextIO
 import click
 
 from blackstart.errors import UsageError
+from blackstart.runtime.redaction import mask_record
 from blackstart.ui.console import EscapingConsole
 
 STDOUT = Path("-")
@@ -29,12 +30,16 @@ def console(output: Path | None, width: int | None = None) -> EscapingConsole:
     return EscapingConsole(highlight=False, width=width, stderr=output in _STDOUTS)
 
 
-def write_atomically(text: str, output: Path, mode: int | None = None) -> None:
-    """Write text to a file atomically.
+def write_atomically(
+    text: str, output: Path, mode: int | None = None, *, verbatim: bool = False
+) -> None:
+    """Write text to a file atomically, with its secrets masked unless it is ``verbatim``.
 
     Raises ``OSError``. An existing file keeps its mode, and ``mode`` applies to a new one. A device
     or pipe (``/dev/stdout``, ``/dev/null``) is written to and never replaced.
     """
+    if not verbatim:
+        text = mask_record(text)
     if output in _STDOUTS:
         click.echo(text, nl=False)
     elif output.exists() and not output.is_file():

@@ -11,8 +11,7 @@ from typing import IO
 
 from rich.cells import set_cell_size
 
-from blackstart.model.values.printable import printable
-from blackstart.ui.streams import ERASE_LINE
+from blackstart.ui.streams import ERASE_LINE, sanitize
 from blackstart.ui.terminal import terminal_width
 
 REDRAW_S = 0.2
@@ -42,7 +41,7 @@ class StatusLine:
 
     def update(self, text: str) -> None:
         """Replace the text at the next redraw."""
-        self._text = " ".join(printable(text).split())
+        self._text = " ".join(sanitize(text).split())
 
     def stop(self) -> None:
         """Erase the line, and wait until that is done."""

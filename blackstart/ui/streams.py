@@ -1,4 +1,4 @@
-"""Keeps control characters from hosts, users and their checks away from the terminal.
+"""Keeps secrets and control characters away from the terminal.
 
 Every command and every pytest run on a site writes through ``SanitizedTextStream``. Styled output
 uses ``EscapingConsole``, which escapes the text and then adds its own sequences.
@@ -9,24 +9,52 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from threading import get_ident
 from typing import IO, Any, TextIO, cast
 
 from blackstart.model.values.printable import NOTHING, printable
+from blackstart.runtime.redaction import mask
 
 ERASE_LINE = "\r\x1b[K"
 
 
+def sanitize(text: str, allowed: str = NOTHING) -> str:
+    """Mask a text's secrets, and escape its control characters except in matches of ``allowed``."""
+    return printable(mask(text), allowed)
+
+
 class SanitizedTextStream:
-    """A text stream that passes everything through ``printable``."""
+    """A text stream that passes everything through ``sanitize``.
+
+    A line waits for its end or for ``flush``, because ``print`` writes each argument by itself.
+    """
 
     def __init__(self, stream: TextIO, allowed: str = NOTHING) -> None:
         self.unfiltered = unfiltered(stream)
         self._allowed = allowed
+        self._partial_lines: dict[int, str] = {}
 
     def write(self, text: str) -> int:
-        """Write the text with its control characters escaped."""
-        self.unfiltered.write(printable(text, self._allowed))
+        """Write the complete lines of this thread."""
+        thread = get_ident()
+        pending = self._partial_lines.pop(thread, "") + text
+        lines, newline, rest = pending.rpartition("\n")
+        if rest:
+            self._partial_lines[thread] = rest
+        if newline:
+            self.unfiltered.write(sanitize(lines + newline, self._allowed))
         return len(text)
+
+    def write_partial_lines(self) -> None:
+        """Pass on the lines that have no end yet."""
+        for thread in [*self._partial_lines]:
+            self.unfiltered.write(sanitize(self._partial_lines.pop(thread, ""), self._allowed))
+
+    def flush(self) -> None:
+        """Write everything, and flush the stream."""
+        self.write_partial_lines()
+        self.unfiltered.flush()
 
     def writelines(self, lines: Iterable[str]) -> None:
         """Write each of the lines."""
@@ -41,7 +69,10 @@ class SanitizedTextStream:
 
 def unfiltered(stream: Any) -> TextIO:
     """Return the stream behind a ``SanitizedTextStream``, or any other stream itself."""
-    return stream.unfiltered if isinstance(stream, SanitizedTextStream) else cast("TextIO", stream)
+    if not isinstance(stream, SanitizedTextStream):
+        return cast("TextIO", stream)
+    stream.write_partial_lines()  # they precede what the caller will write
+    return stream.unfiltered
 
 
 def can_redraw(stream: IO[str] | None) -> bool:
@@ -52,9 +83,13 @@ def can_redraw(stream: IO[str] | None) -> bool:
 def filter_streams(allowed: str = NOTHING) -> Callable[[], None]:
     """Filter standard output and standard error. Returns a function that undoes it."""
     before = sys.stdout, sys.stderr
-    sys.stdout, sys.stderr = (it and SanitizedTextStream(it, allowed) for it in before)
+    filtered = [stream and SanitizedTextStream(stream, allowed) for stream in before]
+    sys.stdout, sys.stderr = filtered
 
     def restore() -> None:
+        for stream in filter(None, filtered):
+            with suppress(OSError, ValueError):  # the stream is closed
+                stream.write_partial_lines()
         sys.stdout, sys.stderr = before
 
     return restore

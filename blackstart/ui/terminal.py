@@ -16,7 +16,7 @@ import click
 from rich.cells import cell_len
 from rich.text import Text
 
-from blackstart.model.values.printable import printable
+from blackstart.ui.streams import sanitize
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -88,7 +88,7 @@ def format_line(label: str, text: str) -> str:
 def print_line(console: Console, label: str, text: str, style: str = "") -> None:
     """Print a label in ``style`` and its text, word-wrapped if the console is a terminal."""
     head = format_line(label, "")
-    text = printable(text)
+    text = sanitize(text)
     if not console.encoding.lower().startswith("utf"):
         text = text.replace("≤", "<=").replace("…", "...")
     if console.is_terminal:
@@ -106,7 +106,7 @@ def print_lines(console: Console, lines: Iterable[Line]) -> None:
 
 def print_text(console: Console, text: str, style: str = "") -> None:
     """Print text without a label, word-wrapped if the console is a terminal."""
-    text = printable(text)
+    text = sanitize(text)
     if console.is_terminal:
         text = wrap(text, console.width)
     console.print(Text(text, style), soft_wrap=True)
@@ -116,7 +116,7 @@ def echo(text: str, *, err: bool = False) -> None:
     """Print text to standard output or standard error, word-wrapped on a terminal."""
     stream = sys.stderr if err else sys.stdout
     if stream is not None and stream.isatty():
-        text = wrap(printable(text), terminal_width(stream))
+        text = wrap(sanitize(text), terminal_width(stream))
     click.echo(text, err=err)
 
 

@@ -12,6 +12,8 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from blackstart.runtime.redaction import mask_element
+
 STYLE = """
 :root { color-scheme: light dark; --ink: #1b2230; --faint: #586174; --line: #dce0e7;
   --page: #f5f6f8; --paper: #fff; --band: #eef0f4; --down: #2f6690;
@@ -182,7 +184,8 @@ def table(
 
 
 def serialise_page(root: Element) -> str:
-    """Serialise the page."""
+    """Serialise the page, with its secrets masked."""
+    mask_element(root)
     for part in root.iter():
         part.text, part.tail = printable(part.text), printable(part.tail)
         part.attrib = {name: printable(value) or "" for name, value in part.attrib.items()}

@@ -9,7 +9,6 @@ from typing import Literal
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.errors import Refusal, ScenarioError, Unproven, describe_error, scenario_error
 from blackstart.model.results.verdict import Judgement, Verdict, worst
-from blackstart.runtime.redaction import mask
 
 CAUGHT = (
     "the scenario caught this error, so it cannot pass; if the error is expected, use "
@@ -136,16 +135,12 @@ class FaultContextTracker:
 
 
 def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
-    """Raise ``DrillFailed`` or ``DrillUnproven``, listing every judgement that did not pass.
-
-    The text ends up in pytest and Allure reports, so secrets in host output are masked.
-    """
+    """Raise ``DrillFailed`` or ``DrillUnproven``, listing every judgement that did not pass."""
     verdict = worst(item.verdict for item in judgements)
     wrong = [item for item in judgements if item.verdict is not Verdict.PASS]
     text = "\n".join(
         f"{item.verdict.upper()} {item.name} [{item.target}]: {item.reason}" for item in wrong
     )
-    text = mask(text)
     if verdict is not Verdict.PASS:
         kind = DrillFailed if verdict is Verdict.FAIL else DrillUnproven
         error: DrillFailed | DrillUnproven = kind(text or "no invariant was evaluated")

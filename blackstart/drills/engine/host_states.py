@@ -46,7 +46,7 @@ from blackstart.observe.hoststate.read import PAUSE_S, READ_S, HostStateReader, 
 from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
-from blackstart.runtime.redaction import mask, without_secrets
+from blackstart.runtime.redaction import without_secrets
 
 FORMAT = 6
 """Formats 1 to 5 lack some fields of the states, which all have defaults."""
@@ -335,7 +335,7 @@ class DrillHostStates:
     def _save_logs(self, host: str, logs: Mapping[str, Sequence[str]]) -> None:
         sections = ["\n".join((f"== {owner}", *lines)) for owner, lines in logs.items() if lines]
         if sections:
-            self.log.save(f"services-{quote(host, safe='')}.log", mask("\n\n".join(sections)))
+            self.log.save(f"services-{quote(host, safe='')}.log", "\n\n".join(sections))
 
     def _save(self) -> None:
         hosts = {

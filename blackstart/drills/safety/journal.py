@@ -21,7 +21,7 @@ from blackstart.errors import JournalError
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.permissions import private_directory, private_file, sync_directory
-from blackstart.runtime.redaction import without_secrets
+from blackstart.runtime.redaction import mask
 
 GENESIS = "0" * 64
 FILE_NAME = "journal.jsonl"
@@ -36,6 +36,16 @@ JUDGED = "drill.judged"
 """The step that ends a ``drill.fault`` block. ``drill.end`` follows when its test has ended."""
 CUSTOM_INVARIANTS, BLOCK_AFTER_BOOT = "invariants.custom", "block.after-boot"
 """The steps that name a user's invariants, and say that a user's block missed the outage."""
+VERBATIM_FIELDS = {
+    "drill.begin": ("site", "inventory", TWIN_OF),
+    "fault.planned": ("plan",),
+    "fault.reopened": ("plan",),
+    "fault.closed": ("fault", "target"),
+    "canary.planned": ("name", "host", "path", "directory", "file_system"),
+    "canary.removed": ("name",),
+    "canary.recovered": ("name",),
+}
+"""The fields that are never masked, by step, because ``recover`` acts on them."""
 BY_HAND = (
     "revert its faults by hand with the rescue commands in the journal, then move the journal "
     "out of this directory"
@@ -68,6 +78,13 @@ class ParsedDrillJournal:
 
 def _entry_hash(prev: str, body: str) -> str:
     return hashlib.sha256(f"{prev}{body}".encode()).hexdigest()
+
+
+def _mask_messages(step: str, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an entry's data as it is stored. Objects become text first, so they are masked too."""
+    verbatim = {key: data[key] for key in VERBATIM_FIELDS.get(step, ()) if key in data}
+    messages = {key: value for key, value in data.items() if key not in verbatim}
+    return {**json.loads(mask(json.dumps(messages, default=str))), **verbatim}
 
 
 class DrillJournal:
@@ -111,8 +128,7 @@ class DrillJournal:
             "wall": round(self._clock.wall(), 3),
             "at": round(self._clock.monotonic(), 3),
             "step": step,
-            # A plan must be read back unchanged: its undo is executed.
-            "data": {key: it if key == "plan" else without_secrets(it) for key, it in data.items()},
+            "data": _mask_messages(step, data),
         }
         text = json.dumps(body, sort_keys=True, default=str)
         digest = _entry_hash(self._prev, text)

@@ -102,7 +102,7 @@ def register_open_drill(
         )
         for plan in plans
     )
-    entry = {"journal": str(whole), "said": f"{said[:MOST_SAID]} (by {user_at_host()})"}
+    entry = {"journal": str(whole), "said": f"{mask(said)[:MOST_SAID]} (by {user_at_host()})"}
     text = json.dumps({**entry, "checks": checks})
     # Every local user can read the entry, so it must not have a secret.
     if len(text) > MOST_BYTES or any(mask(check.command) != check.command for check in checks):

@@ -40,7 +40,8 @@ def save_state(file: Path, kept: PreUpgradeState) -> None:
     for directory in (site_path(STATES), file.parent):
         private_directory(directory)
     content = kept.model_dump(mode="json", exclude_defaults=True)
-    write_private(file, json.dumps({**content, "format": FORMAT}, separators=(",", ":")) + "\n")
+    text = json.dumps({**content, "format": FORMAT}, separators=(",", ":")) + "\n"
+    write_private(file, text, verbatim=True)  # it is compared with the state after the upgrade
 
 
 def state_files(inventory: Inventory, host: str, here: Collection[str] | None) -> tuple[Path, ...]:

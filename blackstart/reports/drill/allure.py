@@ -306,7 +306,7 @@ def _write_overview(out: Path, found: ReportContents, allure: AllureLinks) -> No
     """Write the overview. Without a new Allure page, it links to the previous one."""
     if allure.missing and (out / PAGE).is_file():
         allure = replace(allure, page=PAGE)
-    write_private(out / INDEX, overview.page(found, allure, datetime.now(UTC)))
+    write_private(out / INDEX, overview.page(found, allure, datetime.now(UTC)), verbatim=True)
 
 
 def _replace_allure_files(made: Path, out: Path) -> None:

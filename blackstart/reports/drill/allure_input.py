@@ -23,6 +23,7 @@ from blackstart.reports.drill.directory import TIMELINE
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.latest import LatestDrillResult
 from blackstart.reports.titles import drill_title
+from blackstart.runtime.redaction import mask_record
 from blackstart.ui.web import format_minute
 
 _RESULTS = "*-result.json"
@@ -56,7 +57,7 @@ def stage_results(
             if history_id(result) in by_id:  # the same test on another site is not a retry
                 result["parameters"].append({"name": "drill", "value": name})
             by_id[history_id(result)] = latest[name]
-            file.write_text(json.dumps(result), "utf-8")
+            file.write_text(mask_record(json.dumps(result)), "utf-8")
         elif name in readable:
             file.unlink()
     return by_id

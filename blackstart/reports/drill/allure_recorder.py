@@ -13,15 +13,16 @@ from pathlib import Path
 from typing import Any
 
 import allure_commons
-from allure_commons.model2 import ExecutableItem, StatusDetails, TestResult, TestResultContainer
+from allure_commons.model2 import StatusDetails, TestResult
 from allure_commons.types import AttachmentType, ParameterMode
 from allure_commons.utils import now, represent
 from allure_pytest.utils import get_status
 
 from blackstart.model.results.verdict import Verdict
+from blackstart.reports.drill.allure_logger import mask_for_allure, mask_title
 from blackstart.reports.drill.allure_results import STATUS
 from blackstart.reports.drill.annotations import ScenarioAnnotations, StoredAttachment, StoredStep
-from blackstart.runtime.redaction import mask, without_secrets
+from blackstart.runtime.redaction import is_text, mask, without_secrets
 
 MAX_ATTACHMENT, MAX_TOTAL = 2 << 20, 20 << 20
 """The bytes that are stored of one attachment, and of all attachments of a test."""
@@ -49,18 +50,17 @@ def not_recorded() -> Iterator[None]:
 
 
 class AllureRecorder:
-    """An Allure plugin for one test. It also masks what Allure writes to ``results``.
+    """An Allure plugin for one test.
 
     Attributes:
         files: The content of each attachment, by file name.
         outcome: The test's verdict and its reason, which replace the status that Allure has seen.
     """
 
-    def __init__(self, results: Path | None, link_patterns: Mapping[str, str]) -> None:
+    def __init__(self, link_patterns: Mapping[str, str]) -> None:
         self.annotations = ScenarioAnnotations()
         self.files: dict[str, bytes] = {}
         self.outcome: tuple[Verdict, str] | None = None
-        self._results = results
         self._link_patterns = link_patterns
         self._open_steps: dict[int, dict[str, StoredStep]] = defaultdict(dict)
         self._items = 0
@@ -80,7 +80,8 @@ class AllureRecorder:
     def start_step(self, uuid: str, title: str, params: Mapping[str, str]) -> None:
         """Open a step below this thread's current one."""
         if (parent := self._next_parent()) is not None:
-            step = StoredStep(name=_text(title), start=now(), parameters=_parameters(params))
+            name = _text(mask_title(title, params.items()))
+            step = StoredStep(name=name, start=now(), parameters=_parameters(params))
             parent.steps.append(step)
             self._open_steps[threading.get_ident()][uuid] = step
 
@@ -116,7 +117,7 @@ class AllureRecorder:
                 return
             limit = min(MAX_ATTACHMENT, max(MAX_TOTAL - sum(map(len, self.files.values())), 0))
             content = _masked_content(bytes(body), limit)
-            if content == TOO_LARGE.encode() or (_is_text(content) and not attachment_type):
+            if content == TOO_LARGE.encode() or (is_text(content) and not attachment_type):
                 attachment_type, extension = "text/plain", "txt"
             suffix = re.sub(r"[^a-zA-Z0-9]", "", extension or "")[:16] or "bin"
             file = f"attachment-{len(self.files) + 1}.{suffix}"
@@ -126,7 +127,7 @@ class AllureRecorder:
                 name=_text(name or file),
                 file=file,
                 media_type=attachment_type,
-                is_text=_is_text(content),
+                is_text=is_text(content),
             )
         )
 
@@ -157,72 +158,25 @@ class AllureRecorder:
         if not _is_built_in.get() and mode in (None, ParameterMode.DEFAULT):
             self.annotations.parameters |= _parameters({name: represent(value)})
 
-    @allure_commons.hookimpl(trylast=True)
-    def report_attached_data(self, file_name: str) -> None:
-        """Mask an attached text that Allure has written."""
-        if self._results is None or _is_built_in.get():
-            return
-        path = self._results / file_name
-        with path.open("rb") as file:
-            content = file.read(MAX_ATTACHMENT + 1)
-        if _is_text(content):
-            path.unlink()  # a copy has the permissions of its source
-            path.write_bytes(_masked_content(content, MAX_ATTACHMENT))
-
-    report_attached_file = report_attached_data
-
-    @allure_commons.hookimpl(tryfirst=True)
-    def report_container(self, container: TestResultContainer) -> None:
-        """Mask the steps of a fixture before Allure writes them."""
-        for fixture in (*container.befores, *container.afters):
-            _mask_step(fixture)
-
     @allure_commons.hookimpl(tryfirst=True)
     def report_result(self, result: TestResult) -> None:
-        """Give a result the test's verdict, and mask it before Allure writes it."""
+        """Give a result the test's verdict before Allure writes it."""
         if self.outcome is not None and result.status != STATUS[self.outcome[0]]:
             result.status = STATUS[self.outcome[0]]
             result.statusDetails = StatusDetails(message=self.outcome[1])
-        _mask_step(result)
-        for label in result.labels:
-            label.value = without_secrets(label.value)
-        for link in result.links:
-            link.url, link.name = without_secrets((link.url, link.name))
-
-
-def _mask_step(step: ExecutableItem) -> None:
-    for named in (step, *step.attachments):
-        named.name = named.name and _masked(str(named.name))
-    for parameter in step.parameters:
-        parameter.value = without_secrets({parameter.name: parameter.value})[parameter.name]
-    if (details := step.statusDetails) is not None:
-        details.message = _masked(details.message or "")
-        details.trace = _masked(details.trace or "")
-    for inner in step.steps:
-        _mask_step(inner)
 
 
 def _text(value: object) -> str:
-    return _masked(str(value.value if isinstance(value, Enum) else value))[:MAX_TEXT]
-
-
-def _masked(text: str) -> str:
-    """Mask a text, and escape what UTF-8 cannot encode, such as an undecodable file name."""
-    return mask(text).encode(errors="backslashreplace").decode()
+    return mask_for_allure(str(value.value if isinstance(value, Enum) else value))[:MAX_TEXT]
 
 
 def _parameters(values: Mapping[str, str]) -> dict[str, str]:
     return {_text(name): _text(value) for name, value in without_secrets(values).items()}
 
 
-def _is_text(content: bytes) -> bool:
-    """Return whether content is text, by Git's rule: its beginning has no NUL."""
-    return b"\0" not in content[:8000]
-
-
 def _masked_content(content: bytes, limit: int) -> bytes:
     """Mask a text and cut it to ``limit`` bytes; replace other content that is too long."""
-    if not _is_text(content):
+    if not is_text(content):
         return content if len(content) <= limit else TOO_LARGE.encode()
     text = mask(content[:limit].decode(errors="surrogateescape"))
     if len(content) > limit:  # a secret that the cut has split was not recognised

@@ -13,7 +13,6 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-from allure_commons.logger import AllureFileLogger
 from allure_commons.model2 import (
     Attachment,
     ExecutableItem,
@@ -33,6 +32,7 @@ from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import allure_steps
+from blackstart.reports.drill.allure_logger import MaskingFileLogger
 from blackstart.reports.drill.allure_steps import AllureStep
 from blackstart.reports.drill.annotations import FOLDER, StoredStep, read_annotations
 from blackstart.reports.drill.directory import read_directory
@@ -164,7 +164,7 @@ def write_result(directory: Path, results: Path) -> None:
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
-    logger = AllureFileLogger(str(results))
+    logger = MaskingFileLogger(str(results))
     result = TestResult(uuid=str(uuid.uuid4()), name=allure_steps.title(summary))
     result.fullName = _allure_full_name(summary.test)
     result.testCaseId = md5(result.fullName)
@@ -211,7 +211,7 @@ def write_result(directory: Path, results: Path) -> None:
 
 
 def _add_stored_content(
-    parent: ExecutableItem, stored: StoredStep, folder: Path, logger: AllureFileLogger
+    parent: ExecutableItem, stored: StoredStep, folder: Path, logger: MaskingFileLogger
 ) -> None:
     """Add the parameters, attachments and steps that a test has reported itself."""
     for name, value in stored.parameters.items():
@@ -266,7 +266,7 @@ def _to_allure_step(step: AllureStep) -> TestStepResult:
 
 
 def _attach_drill_files(
-    result: TestResult, summary: DrillSummary, directory: Path, logger: AllureFileLogger
+    result: TestResult, summary: DrillSummary, directory: Path, logger: MaskingFileLogger
 ) -> None:
     differences = allure_steps.differences_as_csv(summary)
     if differences is not None:

@@ -33,6 +33,7 @@ from blackstart.reports.drill.summary import DrillSummary, summary_of, verbatim_
 from blackstart.reports.evidence.page import page
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun, missed_runs
+from blackstart.runtime.redaction import mask_record
 
 FORMAT = 4
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
@@ -102,7 +103,7 @@ def pack(
     files[f"{DRILL}{SUMMARY}"] = _serialise_summary(verbatim_summary(recorded))
     places = () if summary.twin else tuple(_chain_entries(directory.parent, summary.site))
     told = tuple(it for it in findings if it.closed is None or it.closed_by == directory.name)
-    files[FINDINGS] = _FINDINGS.dump_json(told, indent=1) + b"\n"
+    files[FINDINGS] = f"{mask_record(_FINDINGS.dump_json(told, indent=1).decode())}\n".encode()
     missed = () if summary.twin else missed_runs(directory.parent, summary.site)
     standing = _describe_chain_position(places, directory.name)
     files[PAGE] = page(recorded, summary, standing, told, missed).encode()

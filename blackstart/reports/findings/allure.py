@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from pathlib import Path
 
-from allure_commons.logger import AllureFileLogger
 from allure_commons.model2 import Attachment, Label, Status, StatusDetails, TestResult
 from allure_commons.types import LabelType
 from allure_commons.utils import md5
@@ -18,6 +17,7 @@ from blackstart.model.results.fixes import (
     labelled,
 )
 from blackstart.model.results.verdict import Verdict
+from blackstart.reports.drill.allure_logger import MaskingFileLogger
 from blackstart.reports.drill.allure_results import STATUS
 
 
@@ -34,7 +34,7 @@ def write_findings(
         screenshots: By host, the screen of a twin that got stuck. It is attached to each finding
             whose evidence names it.
     """
-    logger = AllureFileLogger(str(directory))
+    logger = MaskingFileLogger(str(directory))
     by_key: dict[tuple[str, str], list[Finding]] = {}
     for finding in findings:
         by_key.setdefault(finding.key, []).append(finding)

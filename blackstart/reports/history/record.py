@@ -32,6 +32,7 @@ from blackstart.reports.drill.previous_times import is_effective_real_drill, rec
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.runtime.permissions import private_directory, private_file
+from blackstart.runtime.redaction import mask_record
 
 # --- Scheduled runs that never started, and so left no drill behind.
 #
@@ -57,7 +58,7 @@ def note_missed(drills: Path, site: str, run: MissedScheduledRun) -> None:
     private_directory(file.parent)
     with file.open("a", encoding="utf-8") as held:
         private_file(held.fileno(), file.parent)
-        held.write(f"{run.model_dump_json()}\n")
+        held.write(f"{mask_record(run.model_dump_json())}\n")
         held.flush()
         os.fsync(held.fileno())
 

@@ -28,6 +28,7 @@ from blackstart.reports.history.verifications import (
     read_verifications,
 )
 from blackstart.runtime.directories import DRILLS, VERIFIED, site_path, using_directories
+from blackstart.runtime.redaction import mask
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
 from blackstart.verify.automation.home_assistant import Payload, messages
@@ -56,7 +57,7 @@ def write_metrics(inventory: Inventory, drills: Path, file: Path) -> None:
 def render_metrics(inventory: Inventory, drills: Path) -> str:
     """Return the site's metrics as text. Raises ``OSError`` or ``BlackstartError``."""
     results, watch = _load_results(inventory, drills)
-    return metrics(*results) + watch_metrics(watch)
+    return mask(metrics(*results) + watch_metrics(watch))
 
 
 def write_page(
@@ -69,7 +70,9 @@ def write_page(
 
     ``inventory_files`` maps each additional site to its inventory file, for printed commands.
     """
-    write_atomically(render_page(inventories, drills, inventory_files), file, mode=PRIVATE)
+    write_atomically(
+        render_page(inventories, drills, inventory_files), file, mode=PRIVATE, verbatim=True
+    )
 
 
 def render_page(

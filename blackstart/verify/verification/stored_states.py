@@ -223,4 +223,5 @@ def update_memory(file: Path, change: Callable[[StoredHostRecord], StoredHostRec
     private_directory(file.parent)
     with exclusive_lock(file.with_suffix(".lock")):
         content = change(read_memory(file)).model_dump(mode="json", exclude_defaults=True)
-        write_private(file, json.dumps({**without_secrets(content), "format": FORMAT}))
+        text = json.dumps({**without_secrets(content), "format": FORMAT})
+        write_private(file, text, verbatim=True)  # its keys are compared with later states

@@ -76,7 +76,7 @@ def test_attachments_stay_within_their_limits(monkeypatch):
     monkeypatch.setattr(allure_recorder, "MAX_ATTACHMENT", 6000)
     monkeypatch.setattr(allure_recorder, "MAX_TOTAL", 10000)
     monkeypatch.setattr(allure_recorder, "MAX_ITEMS", 4)
-    recorder = AllureRecorder(None, {})
+    recorder = AllureRecorder({})
     recorder.attach_data("line\n" * 2000, "long", "text/plain", "../../log")
     for size in (6001, 6000, 6000, 1):
         recorder.attach_data(bytes(size), "picture", AttachmentType.PNG, None)

@@ -276,7 +276,7 @@ def _save_and_deliver(state: WatchState, notification: Notification | None) -> W
     destinations = state.notify.to if state.notify else ()
     fresh = None
     if notification is not None and destinations:
-        title, body = mask(notification.title), mask(notification.body)
+        title, body = notification.title, notification.body
         now = datetime.now(UTC)
         fresh = QueuedNotification(at=now, verdict=notification.verdict, title=title, body=body)
         state = state.model_copy(update={"outbox": (*state.outbox, fresh)})
