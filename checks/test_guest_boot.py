@@ -282,22 +282,19 @@ def test_no_change_waits_for_the_next_start(
     row = find_proxmox_guest(proxmox, inventory, guest)
     guest_next_start_config(proxmox, row)
     pending = proxmox.next_start_configs[row.path].pending
-    changes = [
-        change
-        for change in value_of(pending)
-        if _without_backup_flag(change.now) != _without_backup_flag(change.then)
-    ]
     waiting = [
         f"{change.key}: {change.now or 'nothing'} -> {change.then or 'nothing'}"
-        for change in changes
+        for change in value_of(pending)
+        if _without_backup_flag(change.now) != _without_backup_flag(change.then)
     ]
     expect(
         not waiting,
         f"the next start of {guest} applies pending changes: {'; '.join(waiting)}",
         evidence=pending.source,
-        fix=_commands(inventory, guest)
-        .set_option("revert", ",".join(change.key for change in changes))
-        .as_advice("restart the guest from Proxmox VE to test them, or if they are not intended"),
+        fix=Fix.advice(
+            "restart the guest from Proxmox VE while you can watch it; before that, revert any "
+            "change that you do not want"
+        ),
     )
 
 

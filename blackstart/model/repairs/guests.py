@@ -30,8 +30,9 @@ SET_GUEST_OPTION = FixKind(
     Proof.EXEMPT,
     assumes="The option's current value is not deliberate, and the guest should run after every "
     "boot.",
-    undo="Set the option back to the value that the finding describes. For autostart in libvirt, "
-    "repeat the command with --disable.",
+    undo="Set the option back to the value that the finding names, or remove it if it was not set. "
+    "Autostart is off with onboot 0 in Proxmox VE, boot.autostart=false in Incus, and autostart "
+    "--disable in libvirt.",
     starts=True,
 )
 

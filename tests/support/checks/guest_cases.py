@@ -100,7 +100,7 @@ RED: list[tuple[str, Given, str]] = [
     (
         "no_change_waits_for_the_next_start",
         site(cluster(next_start_configs={**cluster().next_start_configs, "qemu/101": WAITING})),
-        "memory: 4096 -> 8192.*qm set 101 --revert memory",
+        "memory: 4096 -> 8192.*restart the guest",
     ),
     (
         "guest_lives_where_it_is_declared",

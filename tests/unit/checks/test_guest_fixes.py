@@ -11,6 +11,7 @@ from blackstart.model.hypervisors.proxmox_facts import PendingGuestConfigChange
 from blackstart.model.repairs import guests, proxmox, proxmox_privileges, workloads
 from blackstart.model.repairs.kind import FixKind
 from blackstart.model.results.fixes import Fix, label_of
+from blackstart.model.site.census import UndeclaredGuest
 from tests.support.checks.check_cases import EVERY, red
 from tests.support.checks.check_runner import call
 from tests.support.checks.cluster_cases import replicated
@@ -148,7 +149,14 @@ def test_pending_backup_flag_keeps_the_warning_and_is_not_reverted(now):
 
 def test_other_pending_change_of_a_mount_point_is_reported():
     given = with_pending({"mp0": f"{MOUNT_POINT},backup=1,ro=1"}, kind="lxc", mp0=MOUNT_POINT)
-    assert finding(PENDING_CHECK, given).fix.startswith("restart the guest")
+    assert "ro=1" in str(finding(PENDING_CHECK, given))
+
+
+def test_pending_repair_gets_no_command_that_reverts_it():
+    given = with_pending({"efidisk0": EFI_VOLUME}, efidisk0="local:101/vm-101-disk-7.raw")
+    fix = finding(PENDING_CHECK, given).fix
+    assert fix.startswith("restart the guest")
+    assert not fix.data.commands
 
 
 def test_pending_removal_of_a_device_does_not_allow_a_migration():
@@ -190,6 +198,12 @@ def after_failed_start():
     return site(cluster(next_start_configs={"qemu/101": failed}), facts=STOPPED)
 
 
+def stopped_and_undeclared():
+    declared = inventory()
+    box = UndeclaredGuest.model_construct(**dict(declared.guests["box"]))
+    return site(facts=STOPPED, inventory=declared.model_copy(update={"guests": {"box": box}}))
+
+
 def without_is_mountpoint(*nodes):
     facts = mounted(mount("/"), mount("/srv"))
     return site(stores(local={"mountpoint": None, "nodes": nodes}), facts=facts)
@@ -204,6 +218,7 @@ def without_is_mountpoint(*nodes):
         ("guest_is_started_by_high_availability", site(managing(requested="stopped")), "fix"),
         ("guest_is_started_by_high_availability", site(managing(requested="ignored")), "inspect"),
         ("guest_is_running", site(facts=STOPPED), "fix"),
+        ("guest_is_running", stopped_and_undeclared(), "inspect"),
         ("guest_is_running", after_failed_start(), "inspect"),
         ("directory_store_on_a_mount_says_so", without_is_mountpoint("a1"), "fix"),
         ("directory_store_on_a_mount_says_so", without_is_mountpoint(), "inspect"),
@@ -211,6 +226,12 @@ def without_is_mountpoint(*nodes):
 )
 def test_label_depends_on_what_was_observed(check, given, label):
     assert label_of(finding(check, given).fix) == label
+
+
+def test_restart_of_a_workload_is_advice_because_each_paste_repeats_it():
+    assert (
+        label_of(workloads.restart_workload("kubectl", "default", "deployment/wiki")) == "inspect"
+    )
 
 
 def test_only_these_checks_repair_a_hypervisor_or_kubernetes():

@@ -72,4 +72,6 @@ def test_later_failure_of_another_unit_in_a_guest_is_not_attributed_to_the_reboo
 
 def test_guest_that_the_owner_stopped_is_reported_with_a_start_command_instead_of_as_a_loss(runs):
     stopped = container(status="stopped", event=GuestEvent(kind="stopped"))
-    assert runs(rebooted(stopped), node(container())) == [("fail", "pct start 200")]
+    assert runs(rebooted(stopped), node(container())) == [
+        ("fail", "if it should run: pct start 200")
+    ]
