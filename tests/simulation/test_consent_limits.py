@@ -409,3 +409,11 @@ def test_consent_decides_about_a_service(function: str, data: st.DataObject) -> 
 @given(data=st.data())
 def test_consent_decides_about_any_other_fault(function: str, data: st.DataObject) -> None:
     check_consents(data, function)
+
+
+@pytest.mark.parametrize(("excluded", "is_refused"), [("gallery", True), ("web", False)])
+def test_exclusion_binds_what_stops_with_a_file_server(excluded: str, is_refused: bool) -> None:
+    case = Case(api.stop_nas_file_server("nas1"), "nas-stop", ("nas1",))
+    consent = {"until": VALID, "exclude_units": [excluded]}
+    refusal, _ = plan_drill(case, {"nas1": {"nas-stop": consent}})
+    assert ("gallery" in refusal) == bool(refusal) == is_refused
