@@ -213,7 +213,9 @@ def test_checks_predict_which_instances_stay_off_after_a_power_cut_and_the_fixes
             "fleeting is ephemeral, and is deleted when it stops; "
             "manual would stay off after a reboot: boot.autostart is false"
         )
-        sh(host, failed["instances_start_with_their_host"].fix)
+        fix = failed["instances_start_with_their_host"].fix
+        sh(host, fix)
+        sh(host, fix.partition("to keep fleeting: ")[2])
         sh(host, "incus config set manual boot.autostart=false")
         guests = IncusGuestDriver(host, declared())
         host.power_cut()

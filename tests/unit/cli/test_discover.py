@@ -182,7 +182,8 @@ def test_discover_warns_when_an_acl_hides_guests_from_the_api_token(
     assert list(written(done).guests) == ["vm100"]
     assert (
         "  # decide: /vms/101 is hidden from the token, so left out. To show it:\n"
-        "  #   pveum acl delete /vms/101 --tokens 'bob@pve!t1' --roles NoAccess\n" in done.stdout
+        "  #   unless /vms/101 is hidden on purpose: "
+        "pveum acl delete /vms/101 --tokens 'bob@pve!t1' --roles NoAccess\n" in done.stdout
     )
     node.answers[f"{BASE}/access/acl"] = Reply(500, "no answer today")
     done = discover(node.port, authority.ca)
