@@ -70,6 +70,7 @@ _NO_SECRET = (
     r"|(?:\w+:)?(?:~|\.{0,2})/[a-z.][a-z0-9._-]*(?:/[\w.@-]*)*"
 )
 """Matches punctuation, a placeholder, a variable, a reference or a path."""
+_SENTENCE = r"(?-i:[A-Za-z][a-z-]*):?\s+[\w-]"
 _PROSE = (
     r"(?i)(?:an?|and|are|can|cannot|could|denied|did|does|empty|error|expected|expired|fail|failed"
     r"|files|for|from|has|if|in|incorrect|inspect|invalid|is|it|its|missing|must|needs|no|none|not|of|on"
@@ -115,7 +116,7 @@ def _is_setting(match: re.Match[str], value: str) -> bool:
     if re.search(r"(?:/|\bon )[\w.@-]*$|(?::|\b(?:a|no|from the) )$", before):
         # The name belongs to a path, a host or a sentence.
         return _is_generated(value)
-    is_sentence = re.match(r"[A-Za-z][a-z-]*:?\s+[\w-]", match.string[match.start("value") :][:200])
+    is_sentence = _compile(_SENTENCE).match(match.string, match.start("value"))
     return is_password or not (is_sentence or re.fullmatch(r"\d{1,5}", value))
 
 
@@ -328,4 +329,5 @@ def is_secret_entry(name: str, value: str) -> bool:
 
 @lru_cache(maxsize=2048)
 def _is_secret_name(name: str) -> bool:
-    return _compile(rf"(?:{_NAME}\d*|{_HEADER})\Z").search(name) is not None
+    is_path = name.startswith("/")
+    return not is_path and _compile(rf"(?:{_NAME}\d*|{_HEADER})\Z").search(name) is not None

@@ -37,6 +37,10 @@ class SanitizedTextStream:
 
     def write(self, text: str) -> int:
         """Write the complete lines of this thread."""
+        if "\r" in text and "\n" not in text:  # a line is redrawn
+            self.write_partial_lines()
+            self.unfiltered.write(sanitize(text, self._allowed))
+            return len(text)
         thread = get_ident()
         pending = self._partial_lines.pop(thread, "") + text
         lines, newline, rest = pending.rpartition("\n")

@@ -76,6 +76,14 @@ def test_stream_masks_a_line_that_is_written_in_parts():
     assert output.getvalue() == "password: <secret>\ntoken: <secret>"
 
 
+def test_stream_passes_a_redrawn_line_at_once():
+    output = io.StringIO()
+    stream = SanitizedTextStream(output, allowed=r"^\r")
+    for text in ("collecting", "\rcollecting 1", "\rcollecting 2"):
+        stream.write(text)
+    assert output.getvalue() == "collecting\rcollecting 1\rcollecting 2"
+
+
 def test_console_masks_a_cell_before_wrapping_it():
     output, table = io.StringIO(), Table("problem")
     table.add_row("rejected password: zqsecret")

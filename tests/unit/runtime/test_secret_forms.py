@@ -68,7 +68,7 @@ def test_secret_is_masked_once_in_any_encoding(form, suffix):
 @pytest.mark.parametrize("text", ORDINARY)
 def test_ordinary_text_is_unchanged(text):
     assert mask(text) == text
-    data = {"fix": text, "arguments": shlex.split(text)}
+    data = {"/etc/passwd": "7a7867ec33fe", "fix": text, "arguments": shlex.split(text)}
     assert without_secrets(data) == data
 
 

@@ -131,7 +131,7 @@ def test_open_faults_of_other_sites_leave_out_the_sites_own(tmp_path, site, othe
 
 def test_journal_is_private_and_masks_secrets_except_in_a_plan(tmp_path):
     secret = {"password": "hunter2-hunter2"}
-    path = write(tmp_path, ("step", {"plan": secret, "other": secret}))
+    path = write(tmp_path, ("fault.planned", {"plan": secret, "other": secret}))
     data = read(path).entries[0].data
     assert (data["plan"], "hunter2" in str(data["other"])) == (secret, False)
     assert path.stat().st_mode & 0o777 == 0o600
