@@ -17,7 +17,7 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.errors import Rejected
-from blackstart.model.hosts.services import NEEDS_ROOT_REASON, SANDBOX_REASON
+from blackstart.model.hosts.services import SANDBOX_REASON
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.read_only_namespace import with_read_only_mounts
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
@@ -45,7 +45,7 @@ _NETWORK_ERROR = re.compile(
 )
 """Matches errors that an empty network namespace can cause, also in a configuration's own code."""
 NO_LOOKUPS = "looks up names, which `compare.requests` or `compare.exclude_ports` forbids"
-_NO_NETWORK = "it may need the network, which needs Linux 5.5, libseccomp 2.5 and Python 3.9"
+_NO_NETWORK = "it has no network on a host without Linux 5.5, libseccomp 2.5 and Python 3.9"
 _LINE = re.compile(r"(?:(unchecked|sandboxed) )?(\S+\.service) (.+)")
 ENVIRONMENT_ERROR = re.compile(
     r"not permitted|Read-only file system|Temporary failure in name resolution|you must be root"
@@ -58,6 +58,8 @@ _TIMESTAMP = re.compile(
 )
 """Matches times and process ids, which would make the same finding differ between runs."""
 _LONGEST = 300
+SECTION_S = 40
+"""The timeout of all tests: enough for one that starts at the end of the budget to time out."""
 TIMEOUT_S = paced(45.0)
 
 
@@ -75,7 +77,7 @@ def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
         if match is None:
             raise UnexpectedOutputError(mask_log_line(line)[:80])
         result, unit, message = match[1], match[2], clean_message(match[3])
-        if result == "unchecked" or message == NEEDS_ROOT_REASON:
+        if result == "unchecked":
             yield unit, message, False
         elif result == "sandboxed":
             yield unit, f"{SANDBOX_REASON}: {message}", False
@@ -110,7 +112,7 @@ def shell_functions(network: Network) -> str:
         "scheduler",
         SUPERVISOR=shlex.quote(_SUPERVISOR),
         NETWORK=network,
-        BUDGET=paced_seconds(15),
+        BUDGET=paced_seconds(25),
         PATIENCE=paced_seconds(2),
     )
     return scheduler + _SH("checkers")
@@ -120,7 +122,7 @@ def _section(network: Network, units: str = "'*.service'") -> ScriptSection:
     functions = shell_functions(network) + _SH("units", DAEMONS=DAEMONS)
     return shell_section(
         "refused",
-        30,
+        SECTION_S,
         with_read_only_mounts(for_each_service(functions, units, suffix=" 3>&1 | cat")),
         source="sshd -t, nginx -t and other services' configuration tests",
     )

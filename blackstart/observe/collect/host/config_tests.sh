@@ -17,7 +17,7 @@ seconds; deadline=$((now + budget))
 start_test() {
     seconds
     if [ "$now" -ge $deadline ]; then unchecked 'the time for configuration tests ran out'
-    else ("$@" 4>&1 >&3 &) | timeout -k 1 @PATIENCE@ cat; fi
+    elif choose_isolation; then ("$@" 4>&1 >&3 &) | timeout -k 1 @PATIENCE@ cat; fi
 }
 
 #: checkers
@@ -172,10 +172,7 @@ check_wireguard() {
     # Its messages quote the line, which may contain a key.
     case $said in *'parsing error'*) said=${said%%"$nl"*}; refuse "$1: ${said%%: *}" ;; esac
 }
-# The firewall's tools need the host's interfaces and sets, and run no code of their configuration.
-keep_network() { [ "$isolation" != namespace ] || isolation=''; }
 check_rules() {
-    keep_network
     [ ! -s "$2" ] || ! command -v "$1" >/dev/null || case $1 in
         iptables-restore) check iptables-restore --test "$2" ;;
         *) check ip6tables-restore --test "$2" ;;
@@ -201,7 +198,7 @@ by_binary() {
     named) option -t "$@"; root=$value; option -c "$@"; check named-checkconf ${root:+-t} $root $value ;;
     dnsmasq) check "$program" "$@" --test ;;
     haproxy) check "$program" -c "$@" ;;
-    nft) keep_network; check "$program" -c "$@" ;;
+    nft) check "$program" -c "$@" ;;
     chronyd) check_quietly "$program" "$@" -p ;;
     mariadbd|mysqld) check_mariadb "$@" ;;
     smbd|nmbd|winbindd) option -s "$@"; ! may_write || check_quietly testparm -s -l $value ;;
@@ -217,16 +214,28 @@ by_binary() {
 }
 
 #: units
-# Finds the test of each systemd service. Without the supervisor, tests get an empty network namespace.
-if has_supervisor; then isolation=supervisor
-elif unshare --net true 2>/dev/null; then isolation=namespace; echo unsupervised
-else
-    as_service() {
-        if [ "$own_uid" = 0 ]; then echo 'the host supports neither a seccomp supervisor nor a network namespace'
-        else echo 'needs root'; fi >&2
-        exit 123
-    }
-fi
+# Finds the test of each systemd service.
+# Sets `isolation` for the test of `program`, and fails if the host has none to offer.
+available=''
+choose_isolation() {
+    isolation=''
+    # These run no code of their configuration and at most look up names, so they save Python's start.
+    case $network/${program##*/} in
+    dns/sshd|dns/unbound|dns/named|dns/chronyd*|dns/wg-quick) return 0 ;;
+    dns/nft|dns/netfilter-persistent|dns/iptables.init) return 0 ;;
+    esac
+    if [ -n "$available" ]; then :
+    elif has_supervisor; then available=supervisor
+    elif unshare --net true 2>/dev/null; then available=namespace; echo unsupervised
+    else available=none; fi
+    isolation=$available
+    case $available/$own_uid/${program##*/} in
+    # The firewall's tools need the host's interfaces and sets.
+    namespace/0/nft|namespace/0/netfilter-persistent|namespace/0/iptables.init) isolation='' ;;
+    none/0/*) sandboxed 'the host supports neither a seccomp supervisor nor a network namespace'; return 1 ;;
+    none/*) unchecked 'needs root'; return 1 ;;
+    esac
+}
 # Prints the directory in /proc of each process of the unit that has this name.
 processes() {
     # shellcheck disable=SC2013 # IFS is a newline
@@ -311,6 +320,7 @@ by_script() {
     esac
 }
 examine() {
+    program=''
     case $unit in
     maas-dhcpd*|isc-dhcp-server*|dhcpd.service|dhcpd[46].service) start_test check_dhcpd; return ;;
     snap.maas.*) if [ "$own_uid" = 0 ]; then start_test check_maas_snap; else unchecked 'needs root'; fi; return ;;

@@ -27,6 +27,7 @@ from blackstart.observe.collect.host.config_tests import (
     LOOKUP_ERROR,
     NO_LOOKUPS,
     OFFLINE,
+    SECTION_S,
     WITHOUT_LOOKUPS,
     Network,
     clean_message,
@@ -85,7 +86,7 @@ def _section(network: Network) -> ScriptSection:
         + _SH("each_container", SECONDS=PROGRAM_S)
     )
     source = "nginx -t and other configuration tests, in read-only copies of containers"
-    return shell_section("container_configs", 30, script, source=source)
+    return shell_section("container_configs", SECTION_S, script, source=source)
 
 
 CONTAINER_CONFIG_TESTS = HostFactTopic(_parse_facts, (_section("none"),))

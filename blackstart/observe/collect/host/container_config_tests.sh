@@ -39,6 +39,7 @@ refuse() {
     esac
     printf 'refused %s %s\n' "$unit" "$1"
 }
+choose_isolation() { :; }
 is_apache() { :; }
 has() { return 1; }
 become() { return 1; }

@@ -13,6 +13,7 @@ import sys
 import pytest
 
 from blackstart.drivers.sections import ShellScriptFile
+from blackstart.errors import Unproven
 from blackstart.model.hosts.services import SANDBOX_REASON
 from blackstart.observe.collect.host import config_tests, container_config_tests, unit_settings
 from blackstart.observe.collect.host.config_tests import (
@@ -21,6 +22,8 @@ from blackstart.observe.collect.host.config_tests import (
     shell_functions,
 )
 from blackstart.observe.collect.host.container_config_tests import parse_container_config_tests
+from tests.support.checks.check_runner import call
+from tests.support.checks.host_boots import checks, saying
 from tests.support.common.privileges import need_namespaces, need_syscall_supervisor
 from tests.support.hosts.local_runner import LocalRunner, tool
 
@@ -79,7 +82,7 @@ def request_command():
 
 @pytest.mark.parametrize("place", ["host", "container"])
 def test_a_test_that_calls_a_server_is_a_gap(run_tests, request_command, place):
-    callers = {name: (name, request_command) for name in ("haproxy", "mariadbd", "chronyd")}
+    callers = {name: (name, request_command) for name in ("haproxy", "mariadbd", "php-fpm8.2")}
     callers["careless"] = ("lighttpd", f"{request_command}; true")
     errors, gaps = run_tests(place, callers | {"broken": ("lighttpd", BROKEN)})
     assert errors == {"broken": "unknown directive"}
@@ -133,3 +136,18 @@ def test_nginx_is_judged_by_what_follows_its_syntax(run_tests, place):
     errors, gaps = run_tests(place, daemons)
     assert errors == {"deleted": f"nginx: [emerg] {failures['deleted']}"}
     assert [*gaps] == ["hidden"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "blocks"),
+    [
+        (["sandboxed ssh.service it sends a request to 192.0.2.1 port 80"], False),
+        (["offline", "ssh.service bad addr or host: nas (Name or service not known)"], False),
+        (["unchecked ssh.service the configuration test timed out"], True),
+    ],
+)
+def test_only_a_gap_that_the_sandbox_causes_does_not_block(lines, blocks):
+    arguments = {"host": "a1", "host_boot_facts": {"a1": saying("refused", *lines)}}
+    with pytest.raises(Unproven) as raised:
+        call(checks()["services_accept_their_settings"], arguments)
+    assert raised.value.blocks is blocks

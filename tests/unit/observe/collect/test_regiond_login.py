@@ -45,7 +45,7 @@ def rejection(top: Path, conf: str, *, edited: bool = True) -> str | None:
     helpers = settings[settings.index("has() {") : settings.index("each_service() {")]
     script = f"""{helpers}{shell}
 nl='\n'; IFS=$nl; set -f; unit={UNIT} own_uid=0 search=$PATH program=/usr/sbin/regiond
-variables=PYTHONPATH={top}$nl; by_script 3>&1 | cat"""
+variables=PYTHONPATH={top}$nl; choose_isolation() {{ :; }}; by_script 3>&1 | cat"""
     for old, new in {
         "/etc/maas/": f"{top}/",
         "/run/systemd/units/": f"{top}/",
