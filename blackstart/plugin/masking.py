@@ -127,10 +127,10 @@ def _mask_report(report: pytest.TestReport | pytest.CollectReport) -> None:
             crash.message = mask(crash.message)
         text = report.longreprtext
         if (masked := mask(text)) != text:
-            report.longrepr = _MaskedFailure(masked, crash)
-    if reason := getattr(report, "wasxfail", ""):
-        report.wasxfail = mask(reason)
+            report.longrepr = _MaskedFailure(masked, crash)  # type: ignore[assignment]
     if isinstance(report, pytest.TestReport):
+        if reason := getattr(report, "wasxfail", ""):
+            report.wasxfail = mask(reason)
         report.user_properties = [_mask_property(*pair) for pair in report.user_properties]
 
 

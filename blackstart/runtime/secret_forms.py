@@ -112,6 +112,8 @@ def _is_setting(match: re.Match[str], value: str) -> bool:
     is_password = re.search(r"(?i)pass(?:w|ph|c)", match["name"]) is not None
     if re.fullmatch(_PROSE, value) or re.fullmatch(r"\d{1,3}\.?", value):
         return False
+    if not is_password and re.fullmatch(r"#[0-9a-f]{6}", value):  # a colour in a style sheet
+        return False
     before = match.string[max(match.start() - 80, 0) : match.start()]
     if re.search(r"(?:/|\bon )[\w.@-]*$|(?::|\b(?:a|no|from the) )$", before):
         # The name belongs to a path, a host or a sentence.
@@ -157,7 +159,8 @@ class _Rule:
         value = match[group]
         if group == "value":  # closing brackets belong to the text around it
             value = value.rstrip(")]}` ") or value
-        if is_placeholder(value) or is_placeholder(match[group]) or not self.applies(match, value):
+        readings = (value, match[group], value.rstrip(")]}`.:") or value)
+        if any(map(is_placeholder, readings)) or not self.applies(match, value):
             return match[0]
         start = match.start(group) - match.start()
         if "token" in match[0][:start].lower() and re.fullmatch(_TOKEN_ID, value):

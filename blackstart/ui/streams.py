@@ -87,13 +87,13 @@ def can_redraw(stream: IO[str] | None) -> bool:
 def filter_streams(allowed: str = NOTHING) -> Callable[[], None]:
     """Filter standard output and standard error. Returns a function that undoes it."""
     before = sys.stdout, sys.stderr
-    filtered = [stream and SanitizedTextStream(stream, allowed) for stream in before]
-    sys.stdout, sys.stderr = filtered
+    sys.stdout, sys.stderr = (stream and SanitizedTextStream(stream, allowed) for stream in before)
+    filtered = sys.stdout, sys.stderr
 
     def restore() -> None:
-        for stream in filter(None, filtered):
+        for stream in filtered:
             with suppress(OSError, ValueError):  # the stream is closed
-                stream.write_partial_lines()
+                unfiltered(stream)  # writes its partial lines
         sys.stdout, sys.stderr = before
 
     return restore

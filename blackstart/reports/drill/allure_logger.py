@@ -19,7 +19,7 @@ _REFERENCES = frozenset({"uuid", "children", "source", "historyId", "testCaseId"
 _HIDDEN = (ParameterMode.MASKED.value, ParameterMode.HIDDEN.value)
 
 
-class MaskingFileLogger(AllureFileLogger):  # type: ignore[misc]
+class MaskingFileLogger(AllureFileLogger):
     """Allure's writer of results and attachments, with a mask before each write."""
 
     def _report_item(self, item: Any) -> None:

@@ -2,7 +2,7 @@
 
 import json
 import sys
-from pathlib import Path
+from dataclasses import replace
 from types import ModuleType
 
 import pytest
@@ -161,7 +161,7 @@ def test_scenarios(tmp_path, secrets, monkeypatch):
     monkeypatch.setitem(sys.modules, "apprise", ModuleType("apprise"))  # its import takes seconds
     monkeypatch.setattr(notify, "_send_to_url", lambda _, *message: sent.append(str(message)))
     for drill in run.drills:
-        message = type(run)(0, "", [drill], [], []).notification
+        message = replace(run, drills=[drill]).notification
         notify.send({"owner": "json://127.0.0.1"}, message.title, message.body, good=False)
     update_drill_pages(run.drills, tmp_path / "pages")
     packs = [run.pack(index) for index in range(len(run.drills))]
@@ -212,5 +212,5 @@ def test_verify_command(tmp_path, secrets):
         "all files": (read_files(tmp_path / "reports"), ()),
     }
     assert_masked(outputs, secrets)
-    json.loads(Path(tmp_path, "reports/out.json").read_text())
+    json.loads((tmp_path / "reports/out.json").read_text())
     assert "inspect: replace <secret> with its value: " in ran.said

@@ -31,6 +31,8 @@ ORDINARY = (
     "passed: 3, pass: 3",
     "echo 'ops ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ops",
     "//nas/media /mnt cifs credentials=/root/.smb,nofail 0 0",
+    "credentials=/root/.smb: No such file or directory",
+    ":root { --pass: #0b7445; --fail: #bf2323 }",
     "PASSWORD_FILE=/run/secrets/db",
     "fail mariadb is stopped; fix: mkdir -p /etc/systemd/system/mariadb.service.d",
     "systemctl show mariadb -p MainPID",
