@@ -60,7 +60,7 @@ _PASSWORD_OPTIONS = {
 }
 """The short options that take a password, by program. Other programs use them for other things."""
 
-_TOKEN_ID = r"[\w.-]+@[\w.-]+![\w.-]+"  # noqa: S105
+_TOKEN_ID = r"[\w.-]+@[A-Za-z][\w.-]+![A-Za-z][\w.-]+"  # noqa: S105
 """Matches the public part of a Proxmox VE token."""
 _VARIABLE = r"\$\{?(?:[A-Z_][A-Z0-9_]*|[a-z_]+)\}?|\$\([a-z]+(?: .*)?"
 _NO_SECRET = (
@@ -73,8 +73,9 @@ _NO_SECRET = (
 _SENTENCE = r"(?-i:[A-Za-z][a-z-]*):?\s+[\w-]"
 _PROSE = (
     r"(?i)(?:an?|and|are|can|cannot|could|denied|did|does|empty|error|expected|expired|fail|failed"
-    r"|files|for|from|has|if|in|incorrect|inspect|invalid|is|it|its|missing|must|needs|no|none|not|of|on"
-    r"|or|pass|permission|required|sudo|the|this|to|unknown|unproven|use|was|with|wrong|yes)\W?"
+    r"|files|for|from|has|if|in|incorrect|inspect|invalid|is|it|its|missing|must|needs|no|none"
+    r"|not|of|on|or|pass|permission|required|sudo|the|this|to|unknown|unproven|use|was|with|wrong"
+    r"|yes)\W?"
 )
 
 

@@ -24,7 +24,7 @@ class MaskingFileLogger(AllureFileLogger):
 
     def _report_item(self, item: Any) -> None:
         """Write a result, a container of fixtures, or the run's own errors."""
-        super()._report_item(_mask_fields(item))
+        super()._report_item(_mask_fields(item))  # type: ignore[no-untyped-call]
 
     @allure_commons.hookimpl
     def report_attached_file(self, source: str | Path, file_name: str) -> None:
@@ -34,13 +34,13 @@ class MaskingFileLogger(AllureFileLogger):
             if is_text(start):
                 self.report_attached_data(start + file.read(), file_name)
             else:
-                super().report_attached_file(source, file_name)
+                super().report_attached_file(source, file_name)  # type: ignore[no-untyped-call]
 
     @allure_commons.hookimpl
     def report_attached_data(self, body: str | bytes, file_name: str) -> None:
         """Write an attachment."""
         content = mask_for_allure(body) if isinstance(body, str) else mask_bytes(bytes(body))
-        super().report_attached_data(content, file_name)
+        super().report_attached_data(content, file_name)  # type: ignore[no-untyped-call]
 
 
 def replace_file_logger(directory: Path) -> Callable[[], None]:

@@ -44,6 +44,7 @@ FORMS = (
     "ALTER USER me PASSWORD '@S'",
     "PGPASSWORD=@S psql",
     "password: @S",
+    "password=p@ss!@S",
     "\x1b[1mtoken\x1b[0m=\x1b[32m@S\x1b[0m",
 )
 """``@S`` stands for the secret."""

@@ -83,7 +83,9 @@ KEPT = (
     "3 tests passed: all of them",
     "no objection: the window is open for 2h more",
 )
-SECRET = st.text("abcXYZ019!?+*_.@/", min_size=6, max_size=20).filter(lambda it: it[0] not in "@/")
+SECRET = st.text("abcXYZ019!?+*_.@/", min_size=6, max_size=20).filter(
+    lambda it: it[0] not in "@/.*" and not ("@" in it and "!" in it)  # a path, stars, a token's ID
+)
 
 
 @pytest.mark.parametrize("shape", SHAPES)
