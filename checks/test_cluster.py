@@ -12,7 +12,7 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, expect, value_of
 from blackstart.facts import Cluster, ClusterVotes, Inventory, ProxmoxFacts, SiteFacts
-from blackstart.helpers.boot import enable_units, unmask_units
+from blackstart.helpers.boot import MASKED_BY_ACCIDENT, enable_units, unmask_units
 from blackstart.helpers.clusters import (
     MemberLossOutcome,
     active_ha_guests,
@@ -361,13 +361,14 @@ def test_services_start_with_the_node(
     ]
     wrong = [f"{name} ({found[name].enabled}, {found[name].active})" for name in units]
     masked = [name for name in units if found[name].enabled == "masked"]
+    fix = chain(unmask_units(*masked), enable_units(*units, now=True)).with_note(
+        f"if that fails, see: journalctl -u {' -u '.join(units)}"
+    )
     expect(
         not wrong,
         f"services that {hypervisor} needs are stopped or not enabled at boot: {', '.join(wrong)}",
         evidence=services.source,
-        fix=chain(unmask_units(*masked), enable_units(*units, now=True)).with_note(
-            f"if that fails, see: journalctl -u {' -u '.join(units)}"
-        ),
+        fix=fix.as_advice(MASKED_BY_ACCIDENT) if masked else fix,
     )
 
 

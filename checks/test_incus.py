@@ -15,7 +15,12 @@ import pytest
 
 from blackstart.checking import Unproven, expect, value_of
 from blackstart.facts import HypervisorAndBmcFacts, IncusFacts, IncusInstance, Inventory
-from blackstart.helpers.boot import TRUENAS_MIDDLEWARE_UNIT, enable_units, unmask_units
+from blackstart.helpers.boot import (
+    MASKED_BY_ACCIDENT,
+    TRUENAS_MIDDLEWARE_UNIT,
+    enable_units,
+    unmask_units,
+)
 from blackstart.helpers.findings import chain, join_fixes
 from blackstart.helpers.guests import (
     INCUS_AUTOSTART_KEY,
@@ -108,11 +113,12 @@ def test_incus_starts_at_boot(
         else INCUS_DAEMON_UNIT
     )
     why = f"masked: {', '.join(masked)}" if masked else f"{starter} is not enabled"
+    fix = chain(unmask_units(*masked), enable_units(starter))
     expect(
         bool(starts),
         f"Incus does not start at boot, so its instances would stay off ({why})",
         evidence=facts.units.source,
-        fix=chain(unmask_units(*masked), enable_units(starter)),
+        fix=fix.as_advice(MASKED_BY_ACCIDENT) if masked else fix,
         touches=(incus_host, *guests),
     )
 

@@ -437,7 +437,7 @@ def test_hooks_of_domains_can_run(
         "broken": "put an existing interpreter in the first line of {path}",
     }
     fixes = (
-        make_executable(hook.path).with_note("or remove the hook if it is not needed")
+        make_executable(hook.path).as_advice("unless the hook was turned off on purpose")
         if hook.state == "skipped"
         else Fix.advice(advice[hook.state].format(path=hook.path))
         for hook in wrong

@@ -33,7 +33,7 @@ def load_record(
     The default of the record's ``format`` field is the latest format that this version reads; a
     record without that field has format 1. ``remedy`` ends the message about a damaged file.
     Formats before ``proven_fixes_since`` are read without their untested commands, and later ones
-    without the kinds of fix that were removed.
+    without the commands that were found to do harm.
     """
     field = kind.model_fields.get("format")
     try:

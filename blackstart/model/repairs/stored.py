@@ -19,6 +19,7 @@ RETIRED = "an earlier version suggested a command here that can do harm; run ver
 
 _RETIRED_COMMAND = re.compile(
     r"systemctl( --user)? (add-wants|disable) |docker update --restart no |firewall-cmd --permanent"
+    r"|qm set \d+ --delete (efidisk|ide|sata|scsi)\d+ && "
 )
 _HARMLESS = re.compile(
     r"systemctl( --user)? (enable|start|restart|unmask|reset-failed|daemon-reload|edit)\b"
@@ -77,14 +78,16 @@ def may_have_retired_fixes(content: bytes) -> bool:
 
 
 def without_retired_fixes(document: Any) -> Any:
-    """Return stored JSON without the fixes whose kinds were removed. Users' checks keep theirs."""
+    """Return stored JSON without the fixes that were found to do harm. Users' checks keep theirs."""
     if isinstance(document, list):
         return [without_retired_fixes(element) for element in document]
     if not isinstance(document, dict) or _is_of_custom_check(document):
         return document
     fields = {name: without_retired_fixes(value) for name, value in document.items()}
-    has_kinds = bool(fields.get(FIX_DATA, {}).get("kinds"))
-    if not (has_kinds and _RETIRED_COMMAND.search(fields["fix"])):
+    data = fields.get(FIX_DATA, {})
+    if not (data.get("kinds") and _RETIRED_COMMAND.search(fields["fix"])):
+        return fields
+    if "pvesm list" in fields["fix"]:  # it first checks that the drive is still missing
         return fields
     advice = Fix.advice(RETIRED)
     derived = {"fix_label": INSPECT, "fix_kinds": []} if "fix_label" in fields else {}

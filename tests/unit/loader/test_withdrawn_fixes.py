@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.model.repairs.proxmox import replace_missing_vm_drive
 from blackstart.model.repairs.stored import RETIRED, WITHDRAWN, is_withdrawn, migrate_fixes
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind
 from blackstart.model.results.fixes import Fix, FixCommand, FixData, FixEffect
@@ -22,7 +23,9 @@ GUESSES = [
     "systemctl disable --now nginx.service",
     "docker update --restart no prod",
     "firewall-cmd --permanent --add-port=8160/tcp --zone=public",
+    "qm set 100 --delete efidisk0 && qm set 100 --efidisk0 local:1",
 ]
+GUARDED = replace_missing_vm_drive(100, "efidisk0", "local:1", missing="local:100/a.raw")
 HARMFUL = [
     *GUESSES,
     REJECT,
@@ -87,6 +90,7 @@ def with_kind(command):
         (7, {"fix": with_kind(GUESSES[0]), "own": "checks/test_mine.py"}, GUESSES[0]),
         (6, {"fix": REJECT}, WITHDRAWN),
         (6, {"fix": REJECT, "own": "checks/test_mine.py"}, REJECT),
+        (7, {"fix": GUARDED}, GUARDED),
         (7, {"fix": allow_nonlocal_bind()}, allow_nonlocal_bind()),
     ],
 )
