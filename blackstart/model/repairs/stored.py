@@ -78,7 +78,7 @@ def may_have_retired_fixes(content: bytes) -> bool:
 
 
 def without_retired_fixes(document: Any) -> Any:
-    """Return stored JSON without the fixes that were found to do harm. Users' checks keep theirs."""
+    """Return stored JSON without the fixes that can do harm. Users' checks keep theirs."""
     if isinstance(document, list):
         return [without_retired_fixes(element) for element in document]
     if not isinstance(document, dict) or _is_of_custom_check(document):
