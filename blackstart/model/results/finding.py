@@ -30,6 +30,7 @@ from blackstart.model.results.fix_record import RecordWithFix, dump_fix_data, wi
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.model.values.observed import Record
+from blackstart.runtime.redaction import mask
 
 OPEN_FAULT = "no_fault_is_open"
 """The check that fails while a drill's fault is not reverted. It cannot be accepted."""
@@ -239,9 +240,16 @@ FINDINGS: TypeAdapter[tuple[Finding, ...]] = TypeAdapter(tuple[Finding, ...])
 def valid_acceptances(
     accept: Iterable[Acceptance], key: tuple[str, str], today: date
 ) -> dict[str | None, Acceptance]:
-    """Return the unexpired entries for a check and target, by item."""
+    """Return the unexpired entries for a check and target, by item.
+
+    A stored finding has a masked target if that has a secret, as a URL may.
+    """
+    check, target = key
     valid = [
-        entry for entry in accept if (entry.check, entry.target) == key and entry.until >= today
+        entry
+        for entry in accept
+        if entry.check == check and entry.until >= today
+        if target in (entry.target, mask(entry.target))
     ]
     return {entry.item: entry for entry in reversed(valid)}
 
