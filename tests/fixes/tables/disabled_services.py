@@ -1,8 +1,9 @@
-"""Services that run, but are not enabled."""
+"""Services that run, but that the next boot would not start."""
 
 from blackstart.model.repairs.drop_ins import FIRST_TRIGGER
+from blackstart.model.repairs.permissions import MAKE_EXECUTABLE
 from blackstart.model.repairs.units import CONTROL_SERVICE, ENABLE_SERVICE
-from tests.fixes.case import Case, Group, Loss
+from tests.fixes.case import Case, Check, Group, Loss
 
 GROUPS = [
     Group(
@@ -31,6 +32,18 @@ GROUPS = [
                 breaks_later="systemctl disable save.service",
                 finding=Loss("save.timer"),
                 request="ssh home test -e /run/saved",
+            ),
+            Case(
+                name="program-of-an-unprivileged-service-is-not-executable",
+                kinds=[MAKE_EXECUTABLE],
+                setup="""
+                    cp /bin/busybox /opt/httpd
+                    serve feed 8081 User=nobody ExecStart= \\
+                        'ExecStart=/opt/httpd -f -p 8081 -h /srv/www'
+                """,
+                breaks="chmod 644 /opt/httpd",
+                finding=Check("conditions_of_units_hold"),
+                request="get home:8081",
             ),
         ],
     ),

@@ -44,6 +44,8 @@ FIREWALLD = Group(
             setup="serve photos 8081",
             breaks="firewall-cmd --add-port=8081/tcp --timeout=1h",
             finding=Loss("port 8081"),
+            manual_repair="firewall-cmd --permanent --add-port=8081/tcp",
+            request="get home:8081",
         ),
         Case(
             name="lost-masquerading",

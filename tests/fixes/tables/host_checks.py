@@ -1,8 +1,7 @@
-"""Edits of fstab, file modes and the journal, which checks suggest before a reboot."""
+"""Edits of fstab and the journal, which checks suggest before a reboot."""
 
 from blackstart.model.repairs.fstab import FSTAB_NOFAIL, FSTAB_TYPO
 from blackstart.model.repairs.journal import PERSISTENT_JOURNAL
-from blackstart.model.repairs.permissions import MAKE_EXECUTABLE
 from tests.fixes.case import Case, Check, Group
 
 GROUPS = [
@@ -39,18 +38,6 @@ GROUPS = [
                 breaks="! systemctl is-active remote-fs.target",
                 finding=Check("network_mount_is_not_required"),
                 request="ssh home 'systemctl is-active remote-fs.target && cat /run/copy'",
-            ),
-            Case(
-                name="program-of-an-unprivileged-service-is-not-executable",
-                kinds=[MAKE_EXECUTABLE],
-                setup="""
-                    cp /bin/busybox /opt/httpd
-                    serve wiki 8080 User=nobody ExecStart= \\
-                        'ExecStart=/opt/httpd -f -p 8080 -h /srv/www'
-                """,
-                breaks="chmod 644 /opt/httpd",
-                finding=Check("conditions_of_units_hold"),
-                request="get home:8080",
             ),
             Case(
                 name="vendor-makes-the-journal-volatile",
