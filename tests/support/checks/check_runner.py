@@ -48,7 +48,7 @@ def asked_by(check: Callable[..., Any], known: Container[str]) -> frozenset[str]
     for name in _asked(check):
         if name in known:
             asked |= {name}
-        else:
+        elif name != "host_states":
             asked |= asked_by(check.__globals__[name]._get_wrapped_function(), known)
     return asked
 

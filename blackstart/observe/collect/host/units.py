@@ -89,7 +89,7 @@ def read_unit_files(lines: Sequence[str]) -> dict[str, str]:
 
 def parse_unit_links(lines: Sequence[str]) -> dict[str, str]:
     """Map each unit to the absolute target of its link. Raises ``ValueError``."""
-    rows = (line.split(" ", 1) for line in lines)
+    rows = (line.split(" -> ", 1) for line in lines)
     return {
         unit: posixpath.normpath(posixpath.join(CUSTOM_UNIT_DIRECTORIES[0], target))
         for unit, target in rows

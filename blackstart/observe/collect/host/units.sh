@@ -41,7 +41,7 @@ done
 #: unit_links
 # The links are not followed, because a target may be on a dead share.
 for file in /etc/systemd/system/*.*; do
-    [ ! -L "$file" ] || printf '%s %s\n' "${file##*/}" "$(readlink "$file")"
+    [ ! -L "$file" ] || printf '%s -> %s\n' "${file##*/}" "$(readlink "$file")"
 done
 :
 

@@ -137,7 +137,9 @@ def _is_absent(shown: Mapping[str, str]) -> bool:
     return (shown["LoadState"], shown["ActiveState"]) == ("not-found", "inactive")
 
 
-def _parse_unit(shown: Mapping[str, str], clock: _HostTime, last: Collection[str]) -> SystemdUnit:
+def _parse_unit(
+    shown: Mapping[str, str], clock: _HostTime, last: Collection[str] = ()
+) -> SystemdUnit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
     source = shown.get("SourcePath", "")

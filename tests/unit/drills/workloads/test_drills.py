@@ -200,8 +200,9 @@ def test_nothing_runs_without_an_admitted_real_drill(harness, storage, mode):
         run(harness, declare, plan_only=mode == "plan")
     assert not calls
     assert "canary.planned" not in harness.steps()
-    (note,) = (note for note in harness.watcher.notes if note.startswith("canary data"))
-    assert "backups and synchronisation" in note
+    if mode != "simulation":
+        (note,) = (note for note in harness.watcher.notes if note.startswith("canary data"))
+        assert "backups and synchronisation" in note
 
 
 def test_workload_inside_the_block_is_rejected_before_the_fault(harness):

@@ -180,7 +180,7 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
 def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_history_entry(
     home, writer
 ):
-    def full(*_):
+    def full(*_, **__):
         raise OSError(28, "No space left on device")
 
     home.run("verify")
