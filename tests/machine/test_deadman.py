@@ -162,7 +162,7 @@ def test_unwritable_lease_is_reported_and_prevents_fault_injection(host: Machine
     changed = host.run(HOST, deadman().guarding("touch /var/changed"), timeout_s=30)
     assert changed.exit_code == 74
     assert not holds(host, "[ -e /var/changed ]")
-    with pytest.raises(safety.DriverError, match=r"timer could not be renewed: .*Read-only"):
+    with pytest.raises(safety.DriverError, match=r"could not be renewed, because /run/\S* is full"):
         men.renew(deadman())
 
 
