@@ -20,7 +20,7 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import DockerContainer, HostBootFacts, HostState, Inventory, MountedFilesystem
+from blackstart.facts import DockerContainer, HostBootFacts, Inventory, MountedFilesystem
 from blackstart.helpers.boot import (
     commands_run_at_boot,
     container_inputs_from_tmpfs,
@@ -33,7 +33,6 @@ from blackstart.helpers.docker import (
     docker_facts,
     docker_facts_from_view,
     is_managed_by_other_container,
-    is_serving_container,
     is_started_by_unit_or_script,
     matches_compose_project,
     running_permanent_containers,
@@ -152,11 +151,11 @@ def _boot_script_in_project_directory(
     )
 
 
-def _restart_policy_fix(container: DockerContainer, state: HostState | None) -> Fix:
-    """Return the fix that gives a server a restart policy, which ``--rm`` rules out."""
+def _restart_policy_fix(container: DockerContainer) -> Fix:
+    """Return the fix that gives a container a restart policy, which ``--rm`` rules out."""
     if container.removed:
         return Fix.advice(f"run {container.name} with --restart=unless-stopped instead of --rm")
-    if not (container.ports or (state and is_serving_container(container.name, state))):
+    if not (container.ports or container.project):
         return Fix.advice(
             f"give {container.name} the restart policy unless-stopped, but not if it is a job, "
             "which Docker would repeat endlessly"
@@ -170,10 +169,7 @@ def _restart_policy_fix(container: DockerContainer, state: HostState | None) -> 
 
 @pytest.mark.claim(severity="critical", breaks="boot", incident="hypervisor-down")
 def test_containers_start_with_the_engine(
-    host: str,
-    host_boot_facts: BootFactsByHost,
-    host_states: Mapping[str, HostState],
-    inventory: Inventory,
+    host: str, host_boot_facts: BootFactsByHost, inventory: Inventory
 ) -> None:
     """Every running container is started at boot, by its restart policy or by a systemd unit.
 
@@ -217,7 +213,7 @@ def test_containers_start_with_the_engine(
         not wrong,
         f"Docker will not start these containers at boot: {'; '.join(wrong)}",
         evidence=facts.docker.source,
-        fix=join_fixes(_restart_policy_fix(item, host_states.get(host)) for item in left),
+        fix=join_fixes(map(_restart_policy_fix, left)),
         touches=declared_compose_projects(inventory, host),
         items=(item.name for item in left),
     )

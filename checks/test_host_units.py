@@ -25,7 +25,7 @@ from blackstart.checking import (
     expect,
     value_of,
 )
-from blackstart.facts import HostBootFacts, HostState, Inventory, LoadedSystemdUnit
+from blackstart.facts import HostBootFacts, Inventory, LoadedSystemdUnit
 from blackstart.helpers.boot import (
     COMPETING_UNITS_BY_PORT,
     CUSTOM_UNIT_DIRECTORIES,
@@ -239,7 +239,7 @@ def _starts_at_boot(
     return _is_wanted_at_boot(unit, units) or (asked_for and unit.name not in NOT_ON_DEMAND)
 
 
-def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts, state: HostState | None) -> Fix:
+def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
     if unit.load == "not-found":
         return Fix.advice(
             "restore the unit file, or stop the service if it is not needed",
@@ -247,13 +247,11 @@ def _enable_unit_fix(unit: LoadedSystemdUnit, facts: HostBootFacts, state: HostS
         )
     if QUADLETS in unit.source:
         return Fix.advice(f"add WantedBy=multi-user.target under [Install] in {unit.source}")
-    return start_at_boot_fix(unit, facts, state)
+    return start_at_boot_fix(unit, facts)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")
-def test_what_runs_is_enabled(
-    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
-) -> None:
+def test_what_runs_is_enabled(host: str, host_boot_facts: BootFactsByHost) -> None:
     """Every service and timer that is running now is also started at boot.
 
     It must be enabled or pulled in by an enabled unit, and must not be in an ordering cycle. Docker
@@ -301,9 +299,7 @@ def test_what_runs_is_enabled(
         "running now, but will not start at boot: "
         f"{_format_name_list([unit.name for unit in (*wrong, *late)])}",
         evidence=(facts.units.source, facts.runtime_enabled_units.source),
-        fix=join_fixes(
-            _enable_unit_fix(unit, facts, host_states.get(host)) for unit in (*wrong, *late)
-        ),
+        fix=join_fixes(_enable_unit_fix(unit, facts) for unit in (*wrong, *late)),
         items=(unit.name for unit in (*wrong, *late)),
     )
     expect_no_ordering_cycle(facts, ".service", ".socket", ".timer", ".path")

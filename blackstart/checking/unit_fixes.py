@@ -5,7 +5,6 @@ from __future__ import annotations
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.units import LoadedSystemdUnit, units_ordered_before
 from blackstart.model.repairs.units import (
-    RUNS_AT_EVERY_BOOT,
     console_advice,
     cycle_advice,
     enable_units,
@@ -13,21 +12,13 @@ from blackstart.model.repairs.units import (
     is_ordinary,
 )
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.service_fixes import is_server
 
 _ENABLED_BY_INSTALL_SECTION = ("disabled", "generated")
-_PACKAGE_DIRECTORIES = ("/usr/lib/systemd/", "/lib/systemd/")
 _MULTI_USER = "multi-user.target"
 
 
-def start_at_boot_fix(
-    unit: LoadedSystemdUnit, facts: HostBootFacts, state: HostState | None = None
-) -> Fix:
-    """Return the fix that enables a unit, or advice for a possible job or for the host's setup.
-
-    A unit that no package provides may be a job, unless the host's ``state`` shows that it serves.
-    """
+def start_at_boot_fix(unit: LoadedSystemdUnit, facts: HostBootFacts) -> Fix:
+    """Return the command that enables a unit, or advice for a job or for the host's setup."""
     if unit.file.startswith("/run/systemd/system/") or unit.enabled == "linked-runtime":
         return Fix.advice(f"copy {unit.file} to /etc/systemd/system, and enable the unit there")
     if not _is_ordinary_unit(unit, facts):
@@ -38,10 +29,7 @@ def start_at_boot_fix(
     predecessors = units_ordered_before(facts.units.value or (), unit.name)
     if _MULTI_USER in predecessors and _MULTI_USER not in unit.after:
         return cycle_advice(unit.name)
-    fix = enable_units(unit.name)
-    if unit.file.startswith(_PACKAGE_DIRECTORIES) or (state and is_server(unit.name, state)):
-        return fix
-    return fix.as_advice(RUNS_AT_EVERY_BOOT)
+    return enable_units(unit.name)
 
 
 def _is_ordinary_unit(unit: LoadedSystemdUnit, facts: HostBootFacts) -> bool:

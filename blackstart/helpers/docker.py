@@ -20,7 +20,6 @@ from blackstart.checking.docker import (
     units_starting_container,
 )
 from blackstart.model.repairs.containers import STARTS_STOPPED_CONTAINERS, set_restart_policy
-from blackstart.observe.hoststate.service_fixes import is_serving_container
 
 __all__ = [
     "BOOT_RESTART_POLICIES",
@@ -37,7 +36,6 @@ __all__ = [
     "find_dynamic_address_uses",
     "is_awaited_by_docker",
     "is_managed_by_other_container",
-    "is_serving_container",
     "is_started_by_unit_or_script",
     "matches_compose_project",
     "mounts_not_awaited_by_docker",

@@ -33,7 +33,7 @@ class Case:
     Attributes:
         kinds: Exactly the kinds of the printed fix.
         advice: Instead of ``kinds``: text in a suggestion that must not be labelled ``fix:``.
-        condition: With ``kinds``: the words before the commands, which make the line advice.
+        condition: With ``kinds``: the words before the commands, unless the kinds have their own.
         setup: Makes the host healthy. A reboot follows.
         breaks: Runs before ``verify --before``, so it should leave the running service intact.
         breaks_later: Runs after ``verify --before`` has stored the healthy state.

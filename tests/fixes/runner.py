@@ -11,6 +11,7 @@ from textwrap import dedent, indent
 
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.repairs.files import BACKUP_DIRECTORY
+from blackstart.model.results.fix_conditions import condition_of
 from tests.fixes.case import Case, Check, Group, Loss
 from tests.fixes.cli import PrintedFinding, verify
 from tests.support.machines.debian.host import DebianHost, Result
@@ -115,7 +116,8 @@ class GroupRunner:
             self._repaired.append(case)
 
     def _apply_fix(self, case: Case, findings: Sequence[PrintedFinding]) -> None:
-        label, preface = ("inspect", f"{case.condition}: ") if case.condition else ("fix", "")
+        condition = case.condition or condition_of([kind.name for kind in case.kinds])
+        label, preface = ("inspect", f"{condition}: ") if condition else ("fix", "")
         fixes = {
             finding.suggestion: finding
             for finding in findings

@@ -11,14 +11,16 @@ CONTROL_CONTAINER = FixKind(
     "control-container",
     Proof.EXEMPT,
     FixEffect.TEMPORARY,
-    assumes="The container should run now, and its volumes hold its current data.",
+    assumes="The container should run now, and its volumes hold its current data and are not used "
+    "by a successor.",
     undo="Stop the container, unless it was running. That does not revert what it has written.",
     starts=True,
 )
 RESTART_POLICY = FixKind(
     "restart-policy",
     Proof.EXEMPT,
-    assumes="The container should always run, and no script or supervisor starts and stops it.",
+    assumes="The container should always run, nothing else starts and stops it, and Docker starts "
+    "only after the disks of its volumes are mounted.",
     undo="Run `docker update --restart POLICY NAME` with the former policy; the default is `no`.",
     starts=True,
 )

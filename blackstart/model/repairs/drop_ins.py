@@ -21,7 +21,8 @@ RETRY_START = FixKind(
 START_AFTER = FixKind(
     "start-after",
     Proof.CASE,
-    assumes="The service may wait for the other unit at each boot, and may start that unit.",
+    assumes="The service may wait for the other unit at each boot, and may start it earlier than "
+    "a timer or path unit would.",
     undo=_DELETE_DROP_IN,
 )
 FREE_BIND = FixKind(
@@ -40,8 +41,8 @@ FIRST_TRIGGER = FixKind(
 
 
 def drop_in_path(kind: FixKind, unit: str, *lines: str) -> str:
-    """Return the file that ``add_drop_in`` creates."""
-    return f"/etc/systemd/system/{unit}.d/{unique_name(kind.name, *lines)}"
+    """Return the file that ``add_drop_in`` creates. It is read after override.conf."""
+    return f"/etc/systemd/system/{unit}.d/{unique_name(f'zz-{kind.name}', *lines)}"
 
 
 def add_drop_in(kind: FixKind, unit: str, *lines: str) -> Fix:

@@ -15,26 +15,29 @@ CONTROL_SERVICE = FixKind(
     "control-service",
     Proof.EXEMPT,
     FixEffect.TEMPORARY,
-    assumes="The unit should run now, and its data is in place.",
-    undo="Stop the unit, unless it was running. That does not revert what it has written.",
+    assumes="The unit should run now, its data is in place, and no unit that runs conflicts with "
+    "it.",
+    undo="Stop the unit, unless it was running, and start any that it has displaced. That does "
+    "not revert what it has written.",
     starts=True,
 )
 ENABLE_SERVICE = FixKind(
     "enable-service",
     Proof.EXEMPT,
-    assumes="The unit should start at every boot, and was not turned off on purpose.",
-    undo="Disable the unit, or mask it again if it was masked. Stop it if the fix has started it.",
+    assumes="The unit should start at every boot, was not turned off on purpose, and conflicts "
+    "with no other enabled unit.",
+    undo="Disable the unit, or mask it again if it was masked. Stop it if the command has started "
+    "it, and start any unit that it has displaced.",
     starts=True,
 )
 ENABLE_LINGER = FixKind(
     "enable-linger",
     Proof.EXEMPT,
-    assumes="All enabled units of that user should run from the boot on, without a login.",
+    assumes="All enabled units of that user should run from the boot on, and the home directory "
+    "is mounted by then.",
     undo="Run `loginctl disable-linger` for that user.",
     starts=True,
 )
-RUNS_AT_EVERY_BOOT = "if it is meant to run at every boot"
-"""The condition of a command for something that was not seen to serve, and so may be a job."""
 MASKED_BY_ACCIDENT = "unless it was masked on purpose"
 
 _INFRASTRUCTURE = re.compile(

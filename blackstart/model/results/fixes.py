@@ -12,6 +12,7 @@ from enum import StrEnum
 from typing import Any
 
 from blackstart.model.results import fix_text
+from blackstart.model.results.fix_conditions import condition_of
 from blackstart.model.results.fix_text import split_comment
 
 FIX, INSPECT = "fix", "inspect"
@@ -232,7 +233,7 @@ def map_text(fix: str, convert: Callable[[str], str]) -> str:
 
 
 def is_repair(fix: str) -> bool:
-    """Return whether a suggestion can be pasted into a shell, and changes something."""
+    """Return whether a suggestion is a complete repair. ``label_of`` may still call it advice."""
     return Fix.parse(fix).data.effect is not FixEffect.ADVICE
 
 
@@ -247,13 +248,24 @@ def until_next_boot(command: str) -> Fix:
     return fix.as_advice("this helps only until the next boot") if fix.data.commands else fix
 
 
+def _with_condition(fix: str) -> str:
+    """Turn a repair into advice if the owner must confirm something before pasting it."""
+    if isinstance(fix, Fix) and is_repair(fix) and (condition := condition_of(fix.data.kinds)):
+        return fix.as_advice(condition)
+    return fix
+
+
 def label_of(fix: str) -> str:
     """Return ``fix`` or ``inspect``."""
-    return FIX if is_repair(fix) else INSPECT
+    return FIX if is_repair(_with_condition(fix)) else INSPECT
 
 
 def for_pasting(fix: str) -> str:
-    """Move the ``on HOST:`` before a command into a comment, where a shell ignores it."""
+    """Return a suggestion as it is printed, after its condition if it has one.
+
+    The ``on HOST:`` before a command moves into a comment, where a shell ignores it.
+    """
+    fix = _with_condition(fix)
     parsed = Fix.parse(fix)
     if not (parsed.data.host and parsed.is_pasteable):
         return fix
@@ -267,7 +279,7 @@ def labelled(fix: str) -> str:
 
 def append_fix(text: str, fix: str) -> str:
     """Return a problem and its labelled suggestion, if it has one, as one text."""
-    return f"{text}; {label_of(fix)}: {fix}" if fix else text
+    return f"{text}; {label_of(fix)}: {_with_condition(fix)}" if fix else text
 
 
 def split_fix(text: str) -> tuple[str, str]:

@@ -7,7 +7,6 @@ import re
 from blackstart.model.repairs.drop_ins import retry_start
 from blackstart.model.repairs.units import (
     MASKED_BY_ACCIDENT,
-    RUNS_AT_EVERY_BOOT,
     as_user,
     console_advice,
     cycle_advice,
@@ -17,7 +16,7 @@ from blackstart.model.repairs.units import (
     restart_units,
     unmask_units,
 )
-from blackstart.model.results.fixes import Fix, chain, is_repair
+from blackstart.model.results.fixes import Fix, chain
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
 
@@ -61,25 +60,6 @@ def is_ordinary_in(name: str, *states: HostState) -> bool:
     return all(map(is_ordinary, names)) and setup_units.isdisjoint(names | templates)
 
 
-def is_server(owner: str, state: HostState) -> bool:
-    """Return whether a unit or ``container KEY`` listens for clients, and so is not a job."""
-    behaviour = state.behaviour.value.services.get(owner) if state.behaviour.value else None
-    if owner.endswith(".socket") or (behaviour and behaviour.listeners):
-        return True
-    if owner.startswith("container "):
-        container = (state.engines.value or {}).get(owner.removeprefix("container "))
-        return bool(container and container.published)
-    listeners = state.ports.value.listeners.values() if state.ports.value else ()
-    return any(listener.unit == owner for listener in listeners)
-
-
-def is_serving_container(name: str, state: HostState) -> bool:
-    """Return whether the Docker container with this name listens for clients."""
-    containers = (state.containers.value or {}).items()
-    keys = (key for key, container in containers if container.name == name)
-    return any(is_server(f"container {key}", state) for key in keys)
-
-
 def retry_has_side_effects(service: str, state: HostState) -> bool:
     """Return whether anything could depend on how often a service starts, or on its failure."""
     systemd = state.units.value
@@ -101,10 +81,7 @@ def retry_has_side_effects(service: str, state: HostState) -> bool:
 def enable_fix(
     comparison: HostStateChangesBuilder, name: str, was: SystemdUnit | None, file_state: str = ""
 ) -> Fix:
-    """Return the fix that starts a unit now and at boot, given its present ``UnitFileState``.
-
-    It is advice unless the unit was enabled, is part of a package, or was seen to serve.
-    """
+    """Return the fix that starts a unit now and at boot, given its present ``UnitFileState``."""
     before = comparison.before
     if file_state == "static":
         is_system_unit = name in system_units(before)
@@ -113,24 +90,10 @@ def enable_fix(
         )
     if not is_ordinary_in(name, before, comparison.after):
         return console_advice("unmask and enable" if file_state == "masked" else "enable", name)
-    was_enabled = was is not None and was.file == "enabled"
-    if was and was.starts_last and not was_enabled:
+    if was and was.starts_last and was.file != "enabled":
         return cycle_advice(name)
     fix = chain(unmask_units(name) if file_state == "masked" else "", enable_units(name, now=True))
-    if was_enabled or not is_repair(fix):
-        return fix
-    if was and was.file == "masked":
-        return fix.as_advice(MASKED_BY_ACCIDENT)
-    is_service = was is not None and (_is_packaged(name, before) or is_server(name, before))
-    return fix if is_service else fix.as_advice(RUNS_AT_EVERY_BOOT)
-
-
-def _is_packaged(name: str, state: HostState) -> bool:
-    """Return whether a unit's file is part of a package. Only dpkg's file lists are read."""
-    systemd = state.units.value
-    if systemd is None or name not in systemd.units or systemd.units[name].local:
-        return False
-    return not systemd.packages or not {name, _template_of(name)}.isdisjoint(systemd.packages)
+    return fix.as_advice(MASKED_BY_ACCIDENT) if was and was.file == "masked" else fix
 
 
 def restart_fix(owner: str, before: HostState, after: HostState) -> Fix:

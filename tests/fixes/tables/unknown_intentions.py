@@ -24,7 +24,7 @@ UNITS = Group(
         ),
         Case(
             name="running-job-that-is-not-enabled",
-            advice="if it is meant to run at every boot: systemctl enable --now import.service",
+            advice="conflicts with no other unit: systemctl enable --now import.service",
             breaks=r"""
                 printf '%s\n' '[Install]' WantedBy=multi-user.target '[Service]' \
                     'ExecStart=sleep 900' >/etc/systemd/system/import.service

@@ -48,7 +48,7 @@ def asked_by(check: Callable[..., Any], known: Container[str]) -> frozenset[str]
     for name in _asked(check):
         if name in known:
             asked |= {name}
-        elif name != "host_states":
+        else:
             asked |= asked_by(check.__globals__[name]._get_wrapped_function(), known)
     return asked
 
@@ -59,8 +59,6 @@ def call(check: Callable[..., Any], given: Mapping[str, Any]) -> Any:
     for name in _asked(check):
         if name in given:
             values[name] = given[name]
-        elif name == "host_states":  # as in a run that reads no states
-            values[name] = {}
         else:
             fixture = check.__globals__[name]
             values[name] = call(fixture._get_wrapped_function(), given)

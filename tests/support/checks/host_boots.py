@@ -23,20 +23,16 @@ BOOTS = ROOT / "tests/unit/boots"
 _site = cache(site)
 
 
-def _need_only_boot_facts(module: str) -> bool:
-    """Return whether a module's checks judge one host's boot. Some use its state for their fix."""
-    fixtures = [{*inspect.signature(check).parameters} for check in checks_in(module).values()]
-    allowed = {"host", "machine", "host_boot_facts", "host_states", "inventory"}
-    return all({"host_boot_facts"} <= names <= allowed for names in fixtures) and not all(
-        "host_states" in names for names in fixtures
-    )
+def _is_of_one_host(check: Callable[..., None]) -> bool:
+    asked = {*inspect.signature(check).parameters}
+    return {"host_boot_facts"} <= asked <= {"host", "machine", "host_boot_facts", "inventory"}
 
 
 SUBJECTS = tuple(
     path.stem
     for path in sorted(CHECKS.glob("test_*.py"))
     # A NAS without a login is judged by what other hosts say.
-    if path.stem != "test_nas" and _need_only_boot_facts(path.stem)
+    if path.stem != "test_nas" and all(map(_is_of_one_host, checks_in(path.stem).values()))
 )
 """The files of ``checks/`` that need nothing but what one host says."""
 

@@ -9,28 +9,22 @@ import pytest
 from blackstart.errors import Found
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.results.fixes import is_repair
-from blackstart.observe.hoststate.model import ContainerState, ListeningPort, ListeningPorts
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import answers, ask, checks, saying
 from tests.support.checks.look_files import _host
 from tests.support.invariants.drill_evidence import seen, site
-from tests.support.states.host_states import state
-from tests.support.states.subject_cases import engines
 
 
-def fix(check: str, facts: HostBootFacts, **fixtures) -> str:
+def fix(check: str, facts: HostBootFacts) -> str:
     with pytest.raises(Found) as caught:
-        call(
-            checks()[check],
-            {"host": "a1", "host_boot_facts": {"a1": facts}, "inventory": site(), **fixtures},
-        )
+        call(checks()[check], {"host": "a1", "host_boot_facts": {"a1": facts}, "inventory": site()})
     return caught.value.fix
 
 
 @pytest.mark.parametrize(
     ("compose", "removed", "command"),
     [
-        ("2.29.1", False, "a job, which Docker would repeat endlessly"),
+        ("2.29.1", False, "add restart: unless-stopped to the Compose file"),
         ("", False, "a job, which Docker would repeat endlessly"),
         ("", True, "instead of --rm"),
     ],
@@ -63,30 +57,10 @@ def test_masked_unit_check_fails_for_libvirtd_only_on_a_host_with_autostart_gues
     assert ask("no_needed_unit_is_masked", facts, host="nas").verdict == right
 
 
-@pytest.mark.parametrize(
-    ("unit", "listener", "expected"),
-    [
-        ("running disabled", "a.service", True),
-        ("running disabled", "other.service", False),
-        ("exited disabled", "other.service", False),
-        ("running static", "a.service", False),
-    ],
-)
-def test_custom_unit_is_enabled_only_if_it_serves(unit, listener, expected):
-    facts = _host({"systemd": f"a.service {unit} FragmentPath=/etc/systemd/system/a.service"})
-    serving = state(ports=ListeningPorts(listeners={"80/tcp": ListeningPort(unit=listener)}))
-    assert is_repair(fix("what_runs_is_enabled", facts, host_states={"a1": serving})) is expected
-
-
-def test_compose_service_that_serves_gets_a_restart_policy():
-    record = ["/app", "running", "no", "app", *[None] * 14, "2.29.1", False]
-    facts = saying("docker", "active", "", json.dumps(record))
-    container = ContainerState(name="app", image="web", image_id="1", status="running")
-    published = {"published": {"80/tcp": (("0.0.0.0", 80),)}}
-    serving = state(containers={"app/web": container}, **engines(**{"app/web": published}))
-    result = fix("containers_start_with_the_engine", facts, host_states={"a1": serving})
-    assert is_repair(result)
-    assert result.endswith("add restart: unless-stopped to the Compose file")
+@pytest.mark.parametrize("sub", ["running", "exited"])
+def test_unit_without_an_install_section_is_not_added_to_the_boot(sub):
+    facts = _host({"systemd": f"a.service {sub} static FragmentPath=/etc/systemd/system/a.service"})
+    assert fix("what_runs_is_enabled", facts).data.command_line == "systemctl cat a.service"
 
 
 @pytest.mark.parametrize(

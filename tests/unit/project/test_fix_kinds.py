@@ -8,7 +8,10 @@ import pytest
 
 from blackstart.model import repairs
 from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.repairs.drop_ins import FREE_BIND
 from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.results.fix_conditions import CONDITIONS
+from blackstart.model.results.fixes import append_fix, chain, labelled
 from tests.fixes.tables import all_groups
 from tests.support.paths import ROOT
 
@@ -40,6 +43,15 @@ def test_kind_says_what_it_assumes_and_how_to_undo_it(kind):
     ]
     assert kind.assumes.endswith(".")
     assert kind.undo.endswith(".")
+
+
+@pytest.mark.parametrize("name", CONDITIONS)
+def test_kind_that_has_done_harm_is_printed_only_as_advice(name):
+    (kind,) = (kind for kind in KINDS if kind.name == name)
+    for fix in (kind.fix("true"), chain(FREE_BIND.fix("false"), kind.fix("true"))):
+        assert labelled(fix) == f"inspect: {CONDITIONS[name]}: {fix}"
+        assert append_fix("lost", fix) == f"lost; {labelled(fix)}"
+    assert labelled(FREE_BIND.fix("false")) == "fix: false"
 
 
 @pytest.mark.parametrize("entries", [KINDS, GROUPS, CASES], ids=["kinds", "groups", "cases"])

@@ -19,7 +19,6 @@ from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_s
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.repairs.containers import set_restart_policy
-from blackstart.model.repairs.units import RUNS_AT_EVERY_BOOT
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
@@ -123,11 +122,7 @@ def _describe(site: SiteDrivers, host: str, status: RestoreStepStatus) -> tuple[
         f"{container.inspect_command('HostConfig.RestartPolicy.Name')} | grep -qxE 'no|'"
     )
     if container.manager == "docker" and not step.runner and _succeeds(site, host, has_no_policy):
-        fix = (
-            set_restart_policy(container.name)
-            .with_note(
-                "it has no restart policy; if it has a Compose file, also set `restart:` there"
-            )
-            .as_advice(RUNS_AT_EVERY_BOOT)
+        fix = set_restart_policy(container.name).with_note(
+            "it has no restart policy; if it has a Compose file, also set `restart:` there"
         )
     return f"{label} has stopped", fix

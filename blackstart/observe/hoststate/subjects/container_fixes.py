@@ -8,7 +8,6 @@ from blackstart.model.repairs.containers import (
     set_restart_policy,
 )
 from blackstart.model.repairs.units import (
-    RUNS_AT_EVERY_BOOT,
     as_user,
     enable_linger,
     enable_units,
@@ -17,20 +16,8 @@ from blackstart.model.repairs.units import (
 )
 from blackstart.model.results.fixes import Fix, chain
 from blackstart.observe.hoststate.model import ContainerState, HostState, RunningContainer
-from blackstart.observe.hoststate.service_fixes import is_server
 
 PODMAN_RESTART = "podman-restart.service"
-KEPT_RUNNING = ("always", "unless-stopped")
-
-
-def missing_policy_fix(
-    key: str, was: ContainerState, now: ContainerState, before: HostState
-) -> Fix:
-    """Return the fix for a container without a restart policy, or advice if it may be a job."""
-    if was.restart in KEPT_RUNNING:
-        return restart_policy_fix(key, now, was.restart)
-    fix = restart_policy_fix(key, now, "unless-stopped")
-    return fix if is_server(f"container {key}", before) else fix.as_advice(RUNS_AT_EVERY_BOOT)
 
 
 def restart_policy_fix(key: str, container: ContainerState, policy: str) -> Fix:

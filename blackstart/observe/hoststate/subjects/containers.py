@@ -32,8 +32,6 @@ from blackstart.observe.hoststate.subject import (
     status_command,
 )
 from blackstart.observe.hoststate.subjects.container_fixes import (
-    KEPT_RUNNING,
-    missing_policy_fix,
     podman_cause_and_fix,
     restart_policy_fix,
 )
@@ -42,6 +40,7 @@ from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, 
 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
+_KEPT_RUNNING = ("always", "unless-stopped")
 _SH = ShellScriptFile(__file__)
 _LABELS = (
     *("com.docker.compose.project", "com.docker.compose.service"),
@@ -150,7 +149,7 @@ def _add_missing_container(
     daemon = units.units.get("docker.service") if units else None
     is_docker_up = has_others or (daemon is not None and daemon.is_up)
     # Docker itself would have started it. Others are created by a unit or a script.
-    is_final = is_docker_up and was.restart in KEPT_RUNNING
+    is_final = is_docker_up and was.restart in _KEPT_RUNNING
     text, fix = f"container {key} is missing", "docker ps -a"
     if not is_docker_up:
         text, fix = f"{text}, or Docker is stopped", status_command("docker.service")
@@ -216,7 +215,8 @@ def _add_stopped_container(
         text, fix = f"{text}, and {starter} has not started it", comparison.log_command(starter)
     if lacks_policy:
         text += f", and its restart policy is `{now.restart}`"
-        fix = missing_policy_fix(key, was, now, comparison.before)
+        policy = was.restart if was.restart in _KEPT_RUNNING else "unless-stopped"
+        fix = restart_policy_fix(key, now, policy)
         if has_run and comparison.rebooted:
             fix = fix.as_advice("it was started in this boot, so read its log first; then")
     was_skipped = comparison.rebooted and not has_run and now.has_start_error is False
@@ -230,7 +230,7 @@ def _add_stopped_container(
         fix,
         key,
         after=now.status,
-        final=now.status in ("exited", "dead") and (has_run or now.restart in KEPT_RUNNING),
+        final=now.status in ("exited", "dead") and (has_run or now.restart in _KEPT_RUNNING),
         ended_s=now.ended_s,
         fix_is_preventive=lacks_policy,
         needs=(starter,) if starter else (),

@@ -9,7 +9,7 @@ import pytest
 
 from blackstart.errors import Unproven
 from blackstart.model.repairs.kind import FixKind, Proof
-from blackstart.model.repairs.units import enable_units, start_units
+from blackstart.model.repairs.units import enable_linger, enable_units, start_units
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import FINDINGS
 from blackstart.model.results.fixes import Fix, FixEffect, chain, join_fixes, label_of, labelled
@@ -21,8 +21,9 @@ ENABLE = enable_units("it")
 
 
 def test_label_does_not_depend_on_the_text():
-    assert label_of(str(ENABLE)) == "inspect"
-    assert labelled(ENABLE.on("nas").with_sudo()) == "fix: sudo systemctl enable it  # on nas"
+    linger = enable_linger("it")
+    assert label_of(str(linger)) == "inspect"
+    assert labelled(linger.on("nas").with_sudo()) == "fix: sudo loginctl enable-linger it  # on nas"
 
 
 @pytest.mark.parametrize(

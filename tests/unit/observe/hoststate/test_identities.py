@@ -82,7 +82,7 @@ def test_stopped_unit_without_install_section_is_a_regression_only_if_not_from_a
 def test_fix_for_a_stopped_systemd_user_unit_enables_it_as_that_user():
     before = state(user_units={"media": units(sync_service=running(file="disabled"))})
     (loss,) = compare(before, state(user_units={"media": units()})).lost
-    assert loss.fix.data.command_line == (
+    assert loss.fix == (
         "runuser -u media -- bash -c "
         "'cd; export XDG_RUNTIME_DIR=/run/user/$UID; systemctl --user enable --now sync.service'"
     )

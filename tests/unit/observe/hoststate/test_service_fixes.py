@@ -8,13 +8,11 @@ import pytest
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.repairs.drop_ins import retry_start, start_after, wait_for_mounts
 from blackstart.model.repairs.units import SETUP_COMMAND, is_ordinary, restart_units
-from blackstart.model.results.fixes import Fix, for_pasting, label_of
+from blackstart.model.results.fixes import Fix, for_pasting, is_repair, label_of, labelled
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.model import (
     ContainerState,
-    ListeningPort,
-    ListeningPorts,
     ScheduledJobFiles,
 )
 from blackstart.observe.hoststate.service_fixes import retry_fix
@@ -26,7 +24,6 @@ from tests.support.states.subject_cases import boot, engines, parse, unit, units
 APP = "app.service"
 DISABLED = unit("inactive", "dead", "disabled")
 FAILED = unit("failed", "failed")
-PUBLISHED = {"80/tcp": (("0.0.0.0", 8080),)}
 
 
 def system_unit(name, now):
@@ -37,13 +34,13 @@ def user_unit(name, now):
     return tuple({"user_units": {"bob": parts["units"]}} for parts in system_unit(name, now))
 
 
-def docker(name, policy, published=PUBLISHED):
+def docker(name, policy):
     fields = {"name": name, "image": "web", "image_id": "1", "restart": policy}
     had, has = (
         {"containers": {name: ContainerState(status=status, **fields)}}
         for status in ("running", "exited")
     )
-    return had | engines(**{name: {"published": published}}), has
+    return had, has
 
 
 def podman(name, **fields):
@@ -60,27 +57,27 @@ def fix_of_loss(had, has, *, in_guest=False):
 
 
 LOSSES = {
-    "disabled service": ("fix", lambda name: system_unit(f"{name}.service", DISABLED)),
-    "disabled timer": ("fix", lambda name: system_unit(f"{name}.timer", DISABLED)),
-    "failed service": ("inspect", lambda name: system_unit(f"{name}.service", FAILED)),
-    "disabled user unit": ("fix", lambda name: user_unit(f"{name}.service", DISABLED)),
-    "failed user unit": ("inspect", lambda name: user_unit(f"{name}.service", FAILED)),
-    "Docker without a policy": ("fix", lambda name: docker(name, "no")),
-    "Docker with a policy": ("inspect", lambda name: docker(name, "always")),
-    "log of rootless Podman": ("inspect", lambda name: podman(name, user="bob")),
+    "disabled service": (True, lambda name: system_unit(f"{name}.service", DISABLED)),
+    "disabled timer": (True, lambda name: system_unit(f"{name}.timer", DISABLED)),
+    "failed service": (False, lambda name: system_unit(f"{name}.service", FAILED)),
+    "disabled user unit": (True, lambda name: user_unit(f"{name}.service", DISABLED)),
+    "failed user unit": (False, lambda name: user_unit(f"{name}.service", FAILED)),
+    "Docker without a policy": (True, lambda name: docker(name, "no")),
+    "Docker with a policy": (False, lambda name: docker(name, "always")),
+    "log of rootless Podman": (False, lambda name: podman(name, user="bob")),
 }
 
 
 @pytest.mark.parametrize("in_guest", [False, True], ids=["host", "guest"])
 @pytest.mark.parametrize("name", ["restic-prune", "promote", "it", "my-systemctl"])
-@pytest.mark.parametrize(("label", "states"), LOSSES.values(), ids=LOSSES)
-def test_renaming_changes_neither_label_nor_sudo_nor_pasteable_form(label, states, name, in_guest):
+@pytest.mark.parametrize(("is_complete", "states"), LOSSES.values(), ids=LOSSES)
+def test_renaming_changes_neither_label_nor_sudo_nor_form(is_complete, states, name, in_guest):
     usual = fix_of_loss(*states("wiki"), in_guest=in_guest)
     renamed = fix_of_loss(*states(name), in_guest=in_guest)
-    assert label_of(renamed) == label_of(usual) == label
+    assert is_repair(renamed) is is_repair(usual) is is_complete
     line = for_pasting(renamed.with_sudo())
     assert line == for_pasting(usual.with_sudo()).replace("wiki", name)
-    assert line.startswith("sudo ")
+    assert renamed.with_sudo().data.command_line.startswith("sudo ")
 
 
 @pytest.mark.parametrize("in_script", [False, True], ids=["unit", "script"])
@@ -244,36 +241,25 @@ def test_retry_is_advice_if_anything_may_depend_on_the_present_behaviour(tmp_pat
     assert is_retried(failed_app(tmp_path, "", *shown)) is expected
 
 
-LISTENING = {"ports": ListeningPorts(listeners={"80/tcp": ListeningPort(unit=APP)})}
-
-
 @pytest.mark.parametrize(
-    ("was", "now", "ports", "label", "text"),
+    ("was", "now", "text"),
     [
-        ({"file": "enabled"}, "disabled", {}, "fix", "enable --now"),
-        ({"file": "enabled"}, "masked", {}, "fix", "unmask"),
-        ({"file": "disabled"}, "disabled", LISTENING, "fix", "enable --now"),
-        ({"file": "disabled", "local": False}, "disabled", {}, "fix", "enable --now"),
-        ({"file": "disabled"}, "disabled", {}, "inspect", "meant to run at every boot: "),
-        ({"file": "masked"}, "masked", LISTENING, "inspect", "masked on purpose: "),
-        ({"file": "static"}, "static", LISTENING, "inspect", "[Install] section"),
-        ({"file": "disabled", "starts_last": True}, "disabled", LISTENING, "inspect", "cycle"),
+        ({"file": "enabled"}, "disabled", "conflicts with no other unit: systemctl enable --now"),
+        ({"file": "enabled"}, "masked", "conflicts with no other unit: systemctl unmask"),
+        ({"file": "masked"}, "masked", "masked on purpose: systemctl unmask"),
+        ({"file": "static"}, "static", "a one-off job needs no change"),
+        ({"file": "disabled", "starts_last": True}, "disabled", "would create an ordering cycle"),
     ],
 )
-def test_unit_is_enabled_only_if_it_was_enabled_or_is_no_job(was, now, ports, label, text):
-    had = units({APP: unit(**{"local": True} | was)}) | ports
-    fix = fix_of_loss(had, units({APP: unit("inactive", "dead", now)}) | ports)
-    assert (label_of(fix), text in fix) == (label, True), fix
-
-
-def test_container_that_served_nothing_gets_its_restart_policy_only_as_advice():
-    fix = fix_of_loss(*docker("restore", "no", published={}))
-    assert label_of(fix) == "inspect"
-    assert fix.startswith("on nas: if it is meant to run at every boot: docker update")
+def test_owner_decides_whether_a_unit_is_enabled(was, now, text):
+    had, has = units({APP: unit(local=True, **was)}), units({APP: unit("inactive", "dead", now)})
+    line = labelled(fix_of_loss(had, has))
+    assert line.startswith("inspect: ")
+    assert text in line
 
 
 def test_container_gets_back_the_restart_policy_that_it_had():
-    had, has = docker("wiki", "always", published={})[0], docker("wiki", "no")[1]
+    had, has = docker("wiki", "always")[0], docker("wiki", "no")[1]
     assert fix_of_loss(had, has).data.command_line.startswith("docker update --restart always ")
 
 

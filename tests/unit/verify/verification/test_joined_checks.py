@@ -30,7 +30,7 @@ def test_after_reboot_has_one_blocker_for_a_predicted_loss(home):
     output = home.run("verify --after reboot").output
     (blocker,) = (line for line in output.splitlines() if line.startswith("blocker"))
     assert f"the check {ENABLED} had failed" in blocker
-    assert f"fix: systemctl enable --now {NGINX}\n" in output
+    assert f"no other unit: systemctl enable --now {NGINX}\n" in output
 
 
 @pytest.mark.parametrize(

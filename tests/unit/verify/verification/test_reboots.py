@@ -58,7 +58,7 @@ def test_verify_passes_when_a_service_stopped_before_the_reboot_stays_stopped(ho
     home.disabled.add(NGINX)
     home.reboot(stopped=[NGINX])
     done = home.run("verify")
-    assert (done.exit_code, f"fix: systemctl start {NGINX}" in done.output) == (0, True)
+    assert (done.exit_code, f"replaced it: systemctl start {NGINX}" in done.output) == (0, True)
 
 
 def test_verify_is_unproven_while_a_host_boots_and_fails_later_if_a_service_is_missing(home):

@@ -219,7 +219,7 @@ RETIRED = note("retired or are now skipped: a.service")
         "disabled parent is stopped",
         CHILD,
         stopped(others={"b.service": unit("inactive", file="disabled")}),
-        lost(fix="if it is meant to run at every boot: systemctl enable --now b.service"),
+        lost(fix="systemctl enable --now b.service"),
     ),
     case(
         "disabled parent runs",
