@@ -34,7 +34,7 @@ SIGKILL = 9
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
 FILE_MODE, DIRECTORY_MODE = 0o644, 0o755
 """Everyone may read, or a backup that runs as another user would fail. The modes are set only at
-creation: a later chmod could be redirected by whoever may write to the path."""
+creation: a later chmod could be redirected by a user who may write to the path."""
 
 
 def content_of(key: str) -> bytes:

@@ -75,7 +75,7 @@ START_HA_GUEST = FixKind(
     "start-ha-guest",
     Proof.VENDOR_SOURCE,
     source=_HA_RESOURCES,
-    assumes="The guest should run, and nobody has stopped it for maintenance.",
+    assumes="The guest should run, and was not stopped for maintenance.",
     undo="With ha-manager set, request the state that the finding names. The states stopped and "
     "disabled shut the guest down.",
     starts=True,
