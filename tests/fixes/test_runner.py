@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from blackstart.model.repairs.files import backup_command
-from blackstart.model.repairs.units import DISABLE_SERVICE, ENABLE_SERVICE
+from blackstart.model.repairs.units import ENABLE_LINGER, ENABLE_SERVICE
 from tests.fixes.case import Case, Group, Loss
 from tests.fixes.runner import GroupRunner
 from tests.support.machines.debian.host import debian_host
@@ -37,7 +37,7 @@ def test_rejects_a_line_whose_harm_appears_after_the_reboot(host):
         def paste_twice(self, case, line):
             super().paste_twice(case, "systemctl start wiki && systemctl disable photos")
 
-    group = replace(GROUP, cases=[replace(WIKI, kinds=[DISABLE_SERVICE])])
+    group = replace(GROUP, cases=[replace(WIKI, kinds=[ENABLE_SERVICE, ENABLE_LINGER])])
     problems = HarmfulRunner(host, group).run()
     assert set(headlines(problems)) == {
         "wiki: the fix has the kinds ['enable-service']",

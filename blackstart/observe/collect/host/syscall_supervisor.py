@@ -7,7 +7,7 @@ A host runs this file with ``python3 -c``, so it must work on Python 3.9.
 A seccomp filter hands the program's network calls to this process (seccomp_unotify(2)), so the
 program keeps its network namespace, with its addresses and resolvers. A request to any other server
 is not sent: the program is stopped, the last line of output names the server, and the exit status
-is ``BLOCKED``. This stops a configuration's own code, and is not a defence against a hostile program.
+is ``BLOCKED``. This stops a configuration's own code, but not a hostile program.
 
 A log or PID file on a read-only file system is replaced with a file in memory. A test would
 otherwise stop at its first log, and never notice that the directory of a later one is missing.
