@@ -38,12 +38,15 @@ _PAIR_NAME = (
 
 _QUOTE = r"""\\{0,7}["']"""
 """Matches a quote, which each level of ``repr`` or JSON may have escaped."""
-_QUOTED = rf"[bfru]?(?P<quote>{_QUOTE})(?P<quoted>(?:(?!(?P=quote))(?:\\.|.)){{0,8192}}+)(?P=quote)"
+# Groups are made atomic with (?>...), because Python before 3.11.5 mismatches possessive ones.
+_QUOTED = (
+    rf"[bfru]?(?P<quote>{_QUOTE})(?P<quoted>(?>(?:(?!(?P=quote))(?:\\.|.)){{0,8192}}))(?P=quote)"
+)
 _START = r"(?:\b|(?<=\\[nrt]))"
 """Matches the start of a word, also after an escaped line break."""
 _END = rf"{_QUOTE}|\\[rn]|</"
 _PLACEHOLDER = rf"{LEFT_OUT}|&lt;(?:secret|left out)&gt;"
-_GAP = r"(?:\s|\\+n|[E+>-](?= )){0,80}+"
+_GAP = r"(?>(?:\s|\\+n|[E+>-](?= )){0,80})"
 """Matches the space between a list's items, with the margin of pytest's tracebacks and diffs."""
 _COMMA = rf"{_QUOTE},{_GAP}"
 _NEXT = rf"(?:{_COMMA}b?{_QUOTE}|[ \t]+)"
@@ -81,7 +84,7 @@ _PROSE = (
 
 def _value(stop: str = r"\s") -> str:
     """Return the pattern of a value that is quoted, or ends before a character of ``stop``."""
-    unquoted = rf"(?P<value>{_PLACEHOLDER}|(?:(?!{_END})[^{stop}])++)"
+    unquoted = rf"(?P<value>{_PLACEHOLDER}|(?>(?:(?!{_END})[^{stop}])+))"
     return rf"(?:{_QUOTED}|(?:[bfru]?{_QUOTE}(?=\w))?{unquoted})"
 
 
@@ -177,7 +180,7 @@ def _url_rules() -> Iterator[_Rule]:
     # The password may contain an @.
     yield _Rule("@", user + _token(r"[^\s\"']{1,512}") + "@(?!sha256:)")
     start = r"(?:[?&]|&amp;|%3F|%26)"
-    value = r"(?:=|%3D)" + _token(rf"(?:(?!{_END}|%26)[^\s&#])++")
+    value = r"(?:=|%3D)" + _token(rf"(?>(?:(?!{_END}|%26)[^\s&#])+)")
     name = (
         rf"[\w.-]{{0,40}}?(?:{_NAME}|auth|key|sig|signature|session|sessionid|jwt|ticket|hmac)"
         r"|code|sid|otp|pin|pw"
@@ -243,8 +246,8 @@ def _command_rules() -> Iterator[_Rule]:
 
 def _rest_of_argument() -> str:
     """Return the pattern of an argument's end. In a list, that may contain spaces."""
-    in_list = rf"""(?:(?!{_END}).){{1,256}}+(?={_QUOTE}(?:,{_GAP}b?{_QUOTE}|,?{_GAP}[\])]))"""
-    return rf"{in_list}|(?:(?!{_END})\S)++"
+    in_list = rf"""(?>(?:(?!{_END}).){{1,256}})(?={_QUOTE}(?:,{_GAP}b?{_QUOTE}|,?{_GAP}[\])]))"""
+    return rf"{in_list}|(?>(?:(?!{_END})\S)+)"
 
 
 def _setting_rules() -> Iterator[_Rule]:
