@@ -58,6 +58,7 @@ def verify(host: DebianHost, group: Group, option: str, budget_s: int) -> list[P
     result = host.run_program(
         *("bash", "-o", "pipefail", "-c", '"$@" | grep -v "^n/a "', "-"),  # keeps the log short
         *("env", f"PYTHONPATH={ROOT}", f"BLACKSTART_STATE={host.home}/state"),
+        "BLACKSTART_SLOWNESS=2",  # several hosts and other tests share the processors
         *(sys.executable, "-m", "blackstart", "verify", "--inventory=home.yaml"),
         *(option, "reboot:home", "--all", f"--json={report}"),
     )
