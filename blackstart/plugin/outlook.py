@@ -136,5 +136,5 @@ def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | Non
             }
             values |= {name: settings[name] for name in earlier.values if name in settings}
             expected = earlier.model_copy(update={"values": values})
-            return replace(plan, parameters={**plan.parameters, strength.KEY: expected})
+            return plan.with_parameters({strength.KEY: expected})
     return None

@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from blackstart.drills.engine.lease_watch import stops_dhcp
-from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.guards.open_writes import COMBINED
+from blackstart.drills.faults.base import COMBINED, FaultPlan
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.stalls import client_stall_s
@@ -32,13 +31,11 @@ def with_client_effects(
         if kind_of(plan.fault).interrupts_shares is None:
             return plan
         if is_combined:
-            return replace(plan, parameters={**plan.parameters, COMBINED: True})
+            return plan.with_parameters({COMBINED: True})
         if strength.open_ended or not terms.plan_only:
             return plan
         length = format_duration(stall_s)
-        return _with_notice(
-            plan, f"with confirmations and retries, clients stall for about {length}"
-        )
+        return plan.with_notice(f"with confirmations and retries, clients stall for about {length}")
 
     return [complete(plan) for plan in plans]
 
@@ -52,15 +49,7 @@ def _with_lease_clients(site: SiteDrivers, plan: FaultPlan, outage_s: float) -> 
     clients = hosts_losing_leases(site.inventory, server, readings, outage_s)
     if clients is None:
         return plan
-    plan = replace(
-        plan,
-        blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))),
-        parameters={**plan.parameters, LEASE_CLIENTS: clients},
-    )
+    plan = replace(plan, blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))))
+    plan = plan.with_parameters({LEASE_CLIENTS: clients})
     notice = f"DHCP clients that may lose their addresses until the undo: {', '.join(clients)}"
-    return _with_notice(plan, notice) if clients else plan
-
-
-def _with_notice(plan: FaultPlan, notice: str) -> FaultPlan:
-    notices = [*plan.parameters.get("notices", ()), notice]
-    return replace(plan, parameters={**plan.parameters, "notices": notices})
+    return plan.with_notice(notice) if clients else plan

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.faults.base import PLAN, FaultPlan
@@ -106,7 +106,7 @@ class DhcpServerReporter:
         """Record that ``recover`` must see an offer from these servers to close the fault."""
         if not servers or self.site.twin:
             return
-        plan = replace(self.plan, parameters={**self.plan.parameters, AWAITED_SERVERS: servers})
+        plan = self.plan.with_parameters({AWAITED_SERVERS: servers})
         self.log.write(REOPENED, plan=PLAN.dump_python(plan, mode="json"))
         if any(item.name == EngineVerdictReason.NOT_REVERTED for item in self.log.verdicts):
             return

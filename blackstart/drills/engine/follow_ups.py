@@ -83,7 +83,7 @@ class FollowUpFaultInjector:
     def dhcp_clients(self) -> dict[str, str]:
         """The unit that each host may have to restart in order to renew its lease."""
         renewals = (plan for _, plan in self.planned if plan.fault == RENEWAL)
-        return {plan.target: plan.parameters.get("unit", "") for plan in renewals}
+        return {plan.target: plan.dhcp_client_unit for plan in renewals}
 
     @property
     def renewed_clients(self) -> list[str]:

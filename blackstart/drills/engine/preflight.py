@@ -288,10 +288,7 @@ def begin_entry(
 def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
     """Plan one fault. On twins, omit the instructions that address the real machines."""
     plan = add_running_guests_to_plan(site, fault.plan(site))
-    if not site.twin:
-        return plan
-    parameters = {key: value for key, value in plan.parameters.items() if key != "notices"}
-    return replace(plan, manual_undo_commands=(), parameters=parameters)
+    return plan.without_user_instructions() if site.twin else plan
 
 
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
@@ -521,8 +518,7 @@ class DrillPreflight:
                 raise
             raise Refusal([f"{NoOpenFaultsGuard.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:
-            recorded = {strength.KEY: tuned.strength.model_dump(mode="json")}
-            first = replace(first, parameters={**first.parameters, **recorded})
+            first = first.with_parameters({strength.KEY: tuned.strength.model_dump(mode="json")})
         first, *others = with_client_effects(site, self.terms, (first, *others))
         others = [self._with_deadman(plan, number) for number, plan in enumerate(others, start=1)]
         return tuned, (self._with_deadman(first), *others)
@@ -621,9 +617,9 @@ class DrillPreflight:
             for text in (*describe_clients(self.site, plan), *readers):
                 self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
-        for line in plan.parameters.get("foretold", ()):
+        for line in plan.predictions:
             self.log.note(line)
-        for line in plan.parameters.get("notices", ()):
+        for line in plan.notices:
             self.log.note(ProgressMessage(line, ProgressMessageKind.NOTICE))
         if plan.deadman is not None:
             self.log.note(

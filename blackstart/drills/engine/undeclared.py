@@ -36,8 +36,6 @@ RUNS, DOWN = "runs", "does not run"
 BOUND_S = paced(300.0)
 """Seconds that undeclared guests get to come back: the default budget of a guest."""
 POLL_S = 5.0
-UNDECLARED = "undeclared"
-"""The key in ``FaultPlan.state_before`` that lists the undeclared guests, each as ``NODE/ID``."""
 
 
 def add_running_guests_to_plan(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
@@ -48,7 +46,8 @@ def add_running_guests_to_plan(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     be lost.
     """
     inventory = site.inventory
-    radius, unknown = list(plan.blast_radius), []
+    radius = list(plan.blast_radius)
+    undeclared = []
     for action in plan.undo:
         if isinstance(action, StartGuestStep):
             declared = find_declared_guest(inventory, undo_host(plan), action.vmid)
@@ -59,16 +58,16 @@ def add_running_guests_to_plan(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         for guest in guests:
             declared = find_declared_guest(inventory, node, *guest.ids)
             radius.append(declared or _undeclared_guest_label(guest.id, guest.name))
-            unknown += [] if declared else [f"{node}/{guest.id}"]
-    prior = {**plan.state_before, UNDECLARED: unknown} if unknown else plan.state_before
-    return replace(plan, blast_radius=tuple(dict.fromkeys(radius)), state_before=prior)
+            undeclared += [] if declared else [f"{node}/{guest.id}"]
+    plan = replace(plan, blast_radius=tuple(dict.fromkeys(radius)))
+    return plan.with_undeclared_guests(undeclared) if undeclared else plan
 
 
 def with_undeclared_guests_before(
     inventory: Inventory, facts: SiteFacts, plans: Iterable[FaultPlan]
 ) -> SiteFacts:
     """Return the facts with the running undeclared guests of all nodes recorded."""
-    keys = {key for plan in plans for key in plan.state_before.get(UNDECLARED, ())}
+    keys = {key for plan in plans for key in plan.undeclared_guests}
     # The guests of other nodes must survive, too.
     keys |= {
         key for key, guest in facts.undeclared_guests.items() if guest.status.value == "running"

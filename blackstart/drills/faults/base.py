@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkable
 
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
 from blackstart.drills.faults.steps import read_undo
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.base import BackOn, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
@@ -24,10 +24,24 @@ from blackstart.model.faults.service_target import ServiceTarget, service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
 from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
+from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.observed import stored_keys
 from blackstart.runtime.invocation import program_command
+
+# The keys of ``FaultPlan.parameters`` that are read outside this package; each has a property.
+AFFECTED = "affected"
+BACK_ON_BY = "back_on_by"
+COMBINED = "combined"
+DHCP_CLIENT_UNIT = "unit"
+NOTICES = "notices"
+ONLY_BY_NAME = "only_by_name"
+POWER_ON_ERRORS = "unwitnessed"
+PREDICTIONS = "foretold"
+SERVICE = "service"
+SWITCHES = "switches"
+UNDECLARED = "undeclared"  # in ``FaultPlan.state_before``
 
 
 class FaultReversibility(StrEnum):
@@ -90,6 +104,23 @@ class FaultPlan:
     waits_for_subjects: tuple[str, ...] = ()
     """For a follow-up fault, the subjects (such as ``dhcp/lan``) that must respond first."""
 
+    def with_parameters(self, parameters: Mapping[str, object]) -> FaultPlan:
+        """Return a copy of the plan with these parameters added or replaced."""
+        return replace(self, parameters={**self.parameters, **parameters})
+
+    def with_notice(self, notice: str) -> FaultPlan:
+        """Return a copy of the plan with one more notice."""
+        return self.with_parameters({NOTICES: [*self.notices, notice]})
+
+    def with_undeclared_guests(self, guests: list[str]) -> FaultPlan:
+        """Return a copy of the plan with these ``undeclared_guests``."""
+        return replace(self, state_before={**self.state_before, UNDECLARED: guests})
+
+    def without_user_instructions(self) -> FaultPlan:
+        """Return a copy of the plan without its notices and its manual undo commands."""
+        parameters = {key: value for key, value in self.parameters.items() if key != NOTICES}
+        return replace(self, manual_undo_commands=(), parameters=parameters)
+
     @property
     def strength(self) -> FaultStrength:
         """The values of the fault's parameters, such as its duration."""
@@ -126,16 +157,57 @@ class FaultPlan:
         """The keys of a service fault's target, and of everything that goes down with it."""
         return self.stopped_units.union(self.targeted_services, self.parameters.get(AFFECTED, ()))
 
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """The warnings that the user sees before the fault."""
+        return tuple(self.parameters.get(NOTICES, ()))
 
-ONLY_BY_NAME = "only_by_name"
-"""The key in ``FaultPlan.parameters`` of the reason why the drill must be selected by name."""
-SERVICE = "service"
-"""The key in ``FaultPlan.parameters`` of the service that ``units:`` must allow.
+    @property
+    def predictions(self) -> tuple[str, ...]:
+        """The lines that describe what the fault is expected to cause."""
+        return tuple(self.parameters.get(PREDICTIONS, ()))
 
-Its value is ``ServiceTarget.as_parameter()``.
-"""
-AFFECTED = "affected"
-"""The key in ``FaultPlan.parameters`` of the services that go down with the target."""
+    @property
+    def only_by_name_reason(self) -> str | None:
+        """The reason why the drill must be selected by name, if it must."""
+        return self.parameters.get(ONLY_BY_NAME)
+
+    @property
+    def is_combined(self) -> bool:
+        """Whether an outage of file shares lasts while other faults run."""
+        return COMBINED in self.parameters
+
+    @property
+    def lease_clients(self) -> tuple[str, ...] | None:
+        """The hosts that lose their DHCP leases; ``None`` if no machine's lease can end."""
+        return tuple(self.parameters[LEASE_CLIENTS]) if LEASE_CLIENTS in self.parameters else None
+
+    @property
+    def dhcp_client_unit(self) -> str:
+        """The unit that a lease renewal may restart."""
+        return str(self.parameters.get(DHCP_CLIENT_UNIT, ""))
+
+    @property
+    def power_switches(self) -> Mapping[str, str]:
+        """The identity of each power switch that the fault turns off, by node."""
+        return dict(self.parameters.get(SWITCHES, {}))
+
+    @property
+    def back_on_by(self) -> Mapping[str, BackOn]:
+        """What restores the power of each node that the fault switches off."""
+        return dict(self.parameters.get(BACK_ON_BY, {}))
+
+    @property
+    def power_on_errors(self) -> Mapping[str, str]:
+        """The reason for each node that nothing could switch on again."""
+        return dict(self.parameters.get(POWER_ON_ERRORS, {}))
+
+    @property
+    def undeclared_guests(self) -> tuple[str, ...]:
+        """The running guests on ``nodes_down`` that the inventory omits, each as ``NODE/ID``."""
+        return tuple(self.state_before.get(UNDECLARED, ()))
+
+
 PLAN: TypeAdapter[FaultPlan] = TypeAdapter(FaultPlan)
 """Converts plans to and from journal data; invalid data raises ``pydantic.ValidationError``."""
 

@@ -12,7 +12,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
-from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, FaultReversibility
+from blackstart.drills.faults.base import (
+    BACK_ON_BY,
+    POWER_ON_ERRORS,
+    FaultConfirmation,
+    FaultPlan,
+    FaultReversibility,
+)
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, BootStatus, read_boot
 from blackstart.drills.faults.moved_nodes import describe_moved_nodes, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
@@ -110,7 +116,7 @@ class PowerLossObserver:
         return state == "off"
 
     def _handle_still_off(self, host: str, passed: float) -> str | None:
-        needs_command = self.plan.parameters["back_on_by"][host] == "command"
+        needs_command = self.plan.back_on_by[host] == "command"
         if needs_command and passed >= self._planned_off_s(host) and host not in self.switched_on:
             self.site.power.power_on(host)
             self.switched_on.add(host)
@@ -125,7 +131,7 @@ class PowerLossObserver:
     def _describe_power_on_source(self, host: str) -> str:
         if host in self.switched_on:
             return "blackstart"
-        timed = self.plan.parameters["back_on_by"][host] == "timer"
+        timed = self.plan.back_on_by[host] == "timer"
         return "its BMC's timer" if timed else "something else"
 
     def _planned_off_s(self, host: str) -> float:
@@ -167,8 +173,8 @@ class ColdStartFault:
         """
         inventory, machines = site.inventory, nodes_storage_last(site.inventory)
         by_bmc = tuple(host for host in machines if inventory.nodes[host].power_switch is None)
-        back_on_by, unwitnessed = _find_restorers(site, by_bmc)
-        timed = all(by == "timer" for by in back_on_by.values()) and not unwitnessed
+        back_on_by, errors = _find_restorers(site, by_bmc)
+        timed = all(by == "timer" for by in back_on_by.values()) and not errors
         plan = FaultPlan(
             fault=self.name,
             target=self.target,
@@ -185,8 +191,8 @@ class ColdStartFault:
             parameters={
                 "off_s": {host: self._off_s(inventory, host) for host in machines},
                 "boot_budget_s": {host: inventory.nodes[host].boot_budget for host in machines},
-                "back_on_by": back_on_by,
-                "unwitnessed": unwitnessed,
+                BACK_ON_BY: back_on_by,
+                POWER_ON_ERRORS: errors,
             },
             state_before={
                 "boot_id": {host: read_boot(site, host).boot_id for host in machines},
@@ -215,8 +221,8 @@ class ColdStartFault:
         on. Raises ``DriverError`` if a command fails, and ``Rejected`` if the commands took so long
         that the machines were never all off at once.
         """
-        if plan.parameters["unwitnessed"]:
-            machines = ", ".join(plan.parameters["unwitnessed"])
+        if plan.power_on_errors:
+            machines = ", ".join(plan.power_on_errors)
             raise Rejected(f"nothing could switch {machines} on again")
         if uses_switches(plan):
             self._switched.inject(site, plan)
@@ -224,7 +230,7 @@ class ColdStartFault:
         began = site.clock.monotonic()
         off_s: Mapping[str, float] = plan.parameters["off_s"]
         for host in plan.nodes_down:
-            if plan.parameters["back_on_by"][host] == "timer":
+            if plan.back_on_by[host] == "timer":
                 site.power.off_for(host, off_s[host])
             else:
                 site.power.off(host)
@@ -301,7 +307,7 @@ class ColdStartFault:
                 how = "never went down"
             elif host in self.switched_on:
                 how = "switched on by blackstart, not by itself"
-            elif plan.parameters["back_on_by"][host] == "timer":
+            elif plan.back_on_by[host] == "timer":
                 how = "switched on by its BMC's timer, as planned"
             else:
                 how = "switched on by something else"
@@ -337,13 +343,13 @@ def _find_restorers(
     Returns the answers by host, and the errors of the hosts for which neither is possible.
     """
     back_on_by: dict[str, str] = {}
-    unwitnessed: dict[str, str] = {}
+    errors: dict[str, str] = {}
     for host in machines:
         try:
             back_on_by[host] = site.power.back_on_by(host)
         except DriverError as error:
-            unwitnessed[host] = str(error)
-    return back_on_by, unwitnessed
+            errors[host] = str(error)
+    return back_on_by, errors
 
 
 def _read_restore_policy(site: SiteDrivers, host: str) -> str:

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
+    PREDICTIONS,
     Fault,
     FaultConfirmation,
     FaultPlan,
@@ -95,7 +96,9 @@ class ContainerRemovalFault(UndoStepReverter):
             parameters={
                 "projects": names,
                 "restart": [engine, *deployers],
-                "foretold": [f"{host} stays up; after the removal, the drill restarts {restarted}"],
+                PREDICTIONS: [
+                    f"{host} stays up; after the removal, the drill restarts {restarted}"
+                ],
             },
             state_before={"invocation": read_invocation_id(site, host, engine)},
             undo=undo,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import COMMAND_TIMEOUT_S
@@ -66,7 +66,7 @@ class HardResetFault(RebootFault):
         notice = (
             f"{node} will restart without a shutdown; data that is not yet on its disks is lost"
         )
-        return replace(plan, parameters={**plan.parameters, "notices": [notice]})
+        return plan.with_notice(notice)
 
     def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Trigger the reset. If it works, the command never returns."""

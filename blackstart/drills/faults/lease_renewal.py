@@ -20,6 +20,7 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
 from blackstart.drills.faults.base import (
+    DHCP_CLIENT_UNIT,
     Fault,
     FaultConfirmation,
     FaultPlan,
@@ -190,7 +191,7 @@ class DhcpRenewalFault:
                 manual_command(inventory, self.target, command),
             ),
             parameters={
-                "unit": unit,
+                DHCP_CLIENT_UNIT: unit,
                 "command": command,
                 "bound_s": max(budgets, default=LEASE_S),
             },
@@ -252,7 +253,7 @@ class DhcpRenewalFault:
 
     def _confirm_over_ssh(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm the renewal over ssh. Raises ``DriverError``."""
-        unit, before = str(plan.parameters["unit"]), str(plan.state_before["invocation"])
+        unit, before = plan.dhcp_client_unit, str(plan.state_before["invocation"])
         if unit not in RENEWS and read_invocation_id(site, self.target, unit) == before:
             return FaultConfirmation(
                 False, f"{unit} has not restarted (its invocation id is still {before})"
@@ -305,7 +306,7 @@ class DhcpRenewalFault:
         def has_address() -> FaultConfirmation:
             try:
                 held = read_current_lease(site, self.target)
-                if first_active_unit(site, self.target, (plan.parameters["unit"],)) and held:
+                if first_active_unit(site, self.target, (plan.dhcp_client_unit,)) and held:
                     return FaultConfirmation(True, f"{self.target} has a lease for {held.address}")
                 return FaultConfirmation(False, "the guest has no DHCP lease")
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed

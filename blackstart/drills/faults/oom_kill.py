@@ -19,6 +19,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.drills.faults.base import (
+    NOTICES,
     SERVICE,
     FaultConfirmation,
     FaultPlan,
@@ -224,7 +225,7 @@ class OomKillFault(UndoStepReverter):
             parameters={
                 "changes": [change.model_dump()],
                 SERVICE: service.as_parameter(),
-                "notices": [f"the kernel will kill {described}, and nothing else"],
+                NOTICES: [f"the kernel will kill {described}, and nothing else"],
             },
             state_before={
                 "victim": described,

@@ -4,8 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
-from blackstart.drills.faults.base import FaultPlan, FaultReversibility
+from blackstart.drills.faults.base import (
+    BACK_ON_BY,
+    NOTICES,
+    SWITCHES,
+    FaultPlan,
+    FaultReversibility,
+)
 from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drivers.base import PowerControl, PowerState, SiteDrivers
 from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
@@ -13,8 +20,6 @@ from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.model.snapshots.readiness import PowerOnSetting
 
-SWITCHES = "switches"
-"""The plan parameter that maps each node with a power switch to the identity of that switch."""
 POWER_ON = "power_on_settings"
 """The plan parameter with the ``PowerOnSetting`` of each switch that reports one."""
 MAINS_KINDS = ("shelly", "tasmota", "by_hand")
@@ -26,6 +31,11 @@ def uses_switches(plan: FaultPlan) -> bool:
     return SWITCHES in plan.parameters
 
 
+def recorded_switch(stored_plan: Mapping[str, Any], node: str) -> object:
+    """Return the identity of a node's switch from a journal's plan, which may be of any version."""
+    return stored_plan.get("parameters", {}).get(SWITCHES, {}).get(node)
+
+
 def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float]) -> FaultPlan:
     """Add the power switches of the affected nodes to the plan of a power cut or cold start.
 
@@ -35,7 +45,7 @@ def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float])
     """
     nodes = site.inventory.nodes
     declared = {name: it for name in plan.nodes_down if (it := nodes[name].power_switch)}
-    identities, back_on_by = {}, dict(plan.parameters.get("back_on_by", {}))
+    identities, back_on_by = {}, dict(plan.back_on_by)
     settings = {}
     for name in declared:
         switch = switch_of(site.power, name)
@@ -68,10 +78,10 @@ def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float])
             **plan.parameters,
             SWITCHES: identities,
             POWER_ON: settings,
-            "back_on_by": back_on_by,
+            BACK_ON_BY: back_on_by,
             "off_s": dict(off_s),
             "boot_budgets_s": {name: nodes[name].boot_budget for name in boot_ids},
-            "notices": [_firmware_notice(", ".join(declared)), *_rescue_notices(declared)],
+            NOTICES: [_firmware_notice(", ".join(declared)), *_rescue_notices(declared)],
         },
         state_before={**plan.state_before, "boot_ids": boot_ids},
         planned_downtime_s=min(off_s.values()),
@@ -167,7 +177,7 @@ def outlets_of(site: SiteDrivers, plan: FaultPlan) -> Iterator[PowerOutletState]
             node=name,
             control=switch_of(site.power, name) if node.power_switch else site.power,
             kind=node.power_switch.kind if node.power_switch else "bmc",
-            has_timer=plan.parameters["back_on_by"][name] == "timer",
+            has_timer=plan.back_on_by[name] == "timer",
             off_s=plan.parameters["off_s"][name],
             power_on=PowerOnSetting.model_validate(setting) if setting else None,
         )

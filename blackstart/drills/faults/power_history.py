@@ -12,6 +12,9 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drills.faults.base import (
+    BACK_ON_BY,
+    POWER_ON_ERRORS,
+    PREDICTIONS,
     FaultConfirmation,
     FaultPlan,
     FaultReversibility,
@@ -109,13 +112,13 @@ class PowerSequenceFault:
                 "order": order.model_dump(mode="json"),
                 "lost": sorted(predicted.lost),
                 "unproven": sorted(predicted.unproven),
-                "foretold": [
+                PREDICTIONS: [
                     f"outage sequence: {describe_power_history(self.history)}",
                     *_prediction_lines(predicted),
                 ],
                 "boot_budget_s": boot_s,
-                "back_on_by": dict.fromkeys(machines, "timer"),
-                "unwitnessed": {},
+                BACK_ON_BY: dict.fromkeys(machines, "timer"),
+                POWER_ON_ERRORS: {},
             },
         )
 

@@ -7,7 +7,7 @@ checks that it has stayed down.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import BITE_S, find_service_units
@@ -62,8 +62,7 @@ class ServiceStopFault(ServiceFault):
             f"changed unit files of {join_first_names(self._edited_units(site), 3)}; review them, "
             f"then run on {self.target}: systemctl daemon-reload"
         )
-        notices = [*plan.parameters.get("notices", ()), notice]
-        return replace(plan, parameters={**plan.parameters, "notices": notices})
+        return plan.with_notice(notice)
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 90 s that systemd reports all the units as stopped."""
@@ -84,9 +83,7 @@ class ServiceStopFault(ServiceFault):
         running, stopped = self._read_unit_states(site, plan)
         if running:
             restarted = f"{self.target}: something else restarted {', '.join(running)}"
-            return FaultConfirmation(
-                False, "; ".join([restarted, *plan.parameters.get("notices", ())])
-            )
+            return FaultConfirmation(False, "; ".join([restarted, *plan.notices]))
         return FaultConfirmation(True, f"{self.target}: {stopped}")
 
     def _read_unit_states(self, site: SiteDrivers, plan: FaultPlan) -> tuple[list[str], str]:

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.drills.faults.moved_nodes import describe_moved_nodes
-from blackstart.drills.faults.outlets import SWITCHES, PowerOutletState, outlets_of
+from blackstart.drills.faults.outlets import PowerOutletState, outlets_of
 from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, OutletCutObserver
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import PowerOutletDriver
@@ -187,7 +187,7 @@ class OutletPowerCutter:
 def _require_same_device(outlet: PowerOutletState, plan: FaultPlan) -> None:
     """Raise ``DriverError`` unless the switch responds and is the one that the guards approved."""
     if isinstance(outlet.control, PowerOutletDriver):
-        planned, found = plan.parameters[SWITCHES][outlet.node], outlet.control.outlet_identity()
+        planned, found = plan.power_switches[outlet.node], outlet.control.outlet_identity()
         if found != planned:
             raise Rejected(
                 f"{outlet.label} is now {found}, but was {planned} when the drill was "
@@ -250,7 +250,7 @@ def _describe_replaced_switches(
     plan: FaultPlan, outlets: dict[str, PowerOutletState]
 ) -> Iterator[str]:
     """Yield a warning for each node whose power switch is no longer the one that cut it."""
-    for node, planned in plan.parameters[SWITCHES].items():
+    for node, planned in plan.power_switches.items():
         control = outlets[node].control if node in outlets else None
         with suppress(DriverError):
             if not isinstance(control, PowerOutletDriver) or control.outlet_identity() != planned:

@@ -10,9 +10,8 @@ from datetime import UTC, datetime, timedelta
 from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
-from blackstart.drills.faults.base import AFFECTED, PLAN
+from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.guards.open_writes import COMBINED
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.scenario_id import function_of
 from blackstart.errors import JournalError
@@ -42,7 +41,7 @@ from blackstart.reports.findings.tracked_finding import (
 
 REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
 """The command that runs each scenario which is not a drill."""
-_INCIDENTAL = ("notices", "foretold", AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY)
+_INCIDENTAL = (NOTICES, PREDICTIONS, AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY)
 """The parameters of a plan that do not make it another fault."""
 _RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""

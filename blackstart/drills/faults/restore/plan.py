@@ -7,7 +7,13 @@ from dataclasses import replace
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import AFFECTED, FaultPlan, FaultReversibility, manual_command
+from blackstart.drills.faults.base import (
+    AFFECTED,
+    NOTICES,
+    FaultPlan,
+    FaultReversibility,
+    manual_command,
+)
 from blackstart.drills.faults.container_steps import RestoreContainerStep, StartContainerStep
 from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServicesStep
@@ -63,7 +69,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     suspensions = plan_suspensions(site, plan.target) if restarts_engine else []
     undo = (*(step for step in plan.undo if step not in planned.values()), *steps, *suspensions)
     labels = (_reference(service).label for service in requirements)
-    notices = [*plan.parameters.get("notices", ()), *_describe_limits(steps, obstacles)]
+    notices = [*plan.notices, *_describe_limits(steps, obstacles)]
     if stopped := ", ".join(step.name for step in suspensions):
         notices.append(
             f"a restart of Docker could start these stopped containers: {stopped}; the drill "
@@ -79,7 +85,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         parameters={
             **plan.parameters,
             AFFECTED: sorted(service.key for service in requirements),
-            "notices": notices,
+            NOTICES: notices,
         },
     )
 

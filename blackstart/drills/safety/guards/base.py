@@ -9,7 +9,6 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
-from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.outages.impact import OperationImpact, impact
 from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
@@ -44,7 +43,7 @@ class SafetyGuardContext:
     @property
     def lease_clients(self) -> tuple[str, ...]:
         """The hosts that keep running, but lose their addresses during an outage of DHCP."""
-        return tuple(self.plan.parameters.get(LEASE_CLIENTS, ()))
+        return self.plan.lease_clients or ()
 
     @property
     def clusters(self) -> tuple[Cluster, ...]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from blackstart.drills.faults.base import ONLY_BY_NAME, FaultPlan
+from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.memory import fills_all_memory
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.guards.base import (
@@ -121,7 +121,7 @@ class TargetConsentGuard:
                 values = FaultStrength(values=excess).describe()
                 remedy = _describe_remedy(excess, hint)
                 return f"the consent of {target} to {plan.fault} does not allow {values}; {remedy}"
-        if (why := plan.parameters.get(ONLY_BY_NAME)) and not request.terms.named:
+        if (why := plan.only_by_name_reason) and not request.terms.named:
             scenario = function_of(request.terms.scenario)
             return f"{why}, so this drill runs only when selected by name: -k {scenario}"
         return _refuse_follow_up_renewal(request) or refuse_services(request.site, plan, today)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from blackstart.drills.safety.guards.base import SafetyGuardContext
-from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import maas_hosts
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.observe.collect.dhcp_clients import read_maas_backends
@@ -17,7 +16,7 @@ def refuse_leased_undo(request: SafetyGuardContext, here: LocalMachineFacts) -> 
     Raises ``DriverError``.
     """
     plan, inventory = request.plan, request.site.inventory
-    if LEASE_CLIENTS not in plan.parameters:
+    if plan.lease_clients is None:
         return None
     server = request.facts.dhcp.get(plan.target)
     machines = inventory.nodes | inventory.guests

@@ -15,7 +15,6 @@ from blackstart.drills.safety.guards.base import (
 )
 from blackstart.drills.safety.guards.redundancy import refuse_unless_intact
 from blackstart.model.hosts.ups_status import ups_queries
-from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
 
 
@@ -60,7 +59,7 @@ def _interrupted_deployments(request: SafetyGuardContext) -> list[str]:
     servers = (*maas_hosts(inventory), *dhcp_hosts(inventory))
     if maas is None or request.expected_down.isdisjoint(servers):
         return []
-    if not maas.nodes.known and LEASE_CLIENTS in request.plan.parameters:
+    if not maas.nodes.known and request.plan.lease_clients is not None:
         return [unreadable_refusal("whether MAAS is deploying a machine", maas.nodes)]
     busy = (node for node in maas.nodes.value or () if node.activity)
     return [f"{node.hostname} has the status {node.activity} in MAAS" for node in busy]

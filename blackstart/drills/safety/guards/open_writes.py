@@ -28,8 +28,6 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_LISTED = 8
-COMBINED = "combined"
-"""The key in ``FaultPlan.parameters`` that marks an outage which lasts while other faults run."""
 _PROTOCOLS: tuple[ShareProtocol, ...] = ("nfs", "smb")
 
 
@@ -99,7 +97,7 @@ def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> s
 
 
 def _is_open_ended(plan: FaultPlan) -> bool:
-    return plan.strength.open_ended or COMBINED in plan.parameters
+    return plan.strength.open_ended or plan.is_combined
 
 
 def _longest_safe_duration_s(plan: FaultPlan, rules: OpenWriteRiskAnalyzer) -> int | None:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address
 
-from blackstart.drills.faults.outlets import SWITCHES
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -47,7 +46,7 @@ class PowerControlGuard:
         power, device = request.site.power, "BMC"
         node = request.site.inventory.nodes.get(host)
         has_only_switch = node is not None and node.power_switch and not node.controllers
-        if host in request.plan.parameters.get(SWITCHES, ()):
+        if host in request.plan.power_switches:
             power, device = switch_of(power, host), "power switch"
         elif has_only_switch or not power.supports(host):
             return f"{host} declares no BMC (`out_of_band:` or `ipmi:`)"
@@ -196,10 +195,11 @@ def _check_switch_paths(
     request: SafetyGuardContext, here: LocalMachineFacts, falling: dict[Ip, str]
 ) -> str | None:
     """Refuse a switch without a timer that could not be reached to restore the power."""
-    parameters, inventory = request.plan.parameters, request.site.inventory
-    for node in parameters.get(SWITCHES, ()):
+    plan = request.plan
+    inventory = request.site.inventory
+    for node in plan.power_switches:
         switch = inventory.nodes[node].power_switch
-        if switch is None or parameters["back_on_by"][node] == "timer":
+        if switch is None or plan.back_on_by[node] == "timer":
             continue
         lost = [name for name in switch.reached_through or () if name in request.expected_down]
         lost += (it for host in switch.hosts for it in _lost_hops(inventory, here, falling, host))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from pathlib import Path
 
-from blackstart.drills.faults.outlets import SWITCHES
+from blackstart.drills.faults.outlets import recorded_switch
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     PermissionRefusalMessage,
@@ -23,10 +23,9 @@ from blackstart.runtime.invocation import blackstart_command
 def require_timer_or_person(request: SafetyGuardContext) -> GuardResult:
     """Refuse a cut through a switch or BMC without a timer, unless a person attends."""
     plan = request.plan
-    if unwitnessed := plan.parameters.get("unwitnessed"):
-        return "; ".join(unwitnessed.values())
-    back_on_by = plan.parameters["back_on_by"]
-    untimed = ", ".join(node for node in plan.nodes_down if back_on_by[node] != "timer")
+    if plan.power_on_errors:
+        return "; ".join(plan.power_on_errors.values())
+    untimed = ", ".join(node for node in plan.nodes_down if plan.back_on_by[node] != "timer")
     if not untimed:
         return SafetyGuardApproval(
             "a timer in each power switch restores the power, even if blackstart dies"
@@ -46,7 +45,7 @@ def require_proven_switches(request: SafetyGuardContext) -> str | None:
     site = request.site.inventory.site
     unproven = [
         node
-        for node, identity in request.plan.parameters.get(SWITCHES, {}).items()
+        for node, identity in request.plan.power_switches.items()
         if not is_switch_proven(request.terms.drills, site, node, identity)
     ]
     if not unproven:
@@ -78,7 +77,7 @@ def is_switch_proven(drills: Path, site: str, node: str, identity: str) -> bool:
             continue
         for planned in reading.of(PLANNED):
             plan = planned.data["plan"]
-            used = plan.get("parameters", {}).get(SWITCHES, {}).get(node)
+            used = recorded_switch(plan, node)
             if used is None:
                 continue
             if used != identity or _casts_doubt(reading):

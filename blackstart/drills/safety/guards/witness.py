@@ -35,10 +35,9 @@ class PowerOnGuaranteedGuard:
 
     def _check_cold_start(self, request: SafetyGuardContext) -> GuardResult:
         plan = request.plan
-        unwitnessed, back_on_by = plan.parameters["unwitnessed"], plan.parameters["back_on_by"]
-        if unwitnessed:
-            return "; ".join(unwitnessed.values())
-        alone = ", ".join(host for host in plan.nodes_down if back_on_by[host] == "command")
+        if plan.power_on_errors:
+            return "; ".join(plan.power_on_errors.values())
+        alone = ", ".join(host for host in plan.nodes_down if plan.back_on_by[host] == "command")
         if not alone:
             return SafetyGuardApproval("each machine's BMC switches it on again with its own timer")
         if request.terms.attended:

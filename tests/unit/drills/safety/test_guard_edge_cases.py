@@ -8,8 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.faults.base import ONLY_BY_NAME
-from blackstart.drills.faults.outlets import SWITCHES
+from blackstart.drills.faults.base import ONLY_BY_NAME, SWITCHES
 from blackstart.drills.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
 from blackstart.drills.safety.guards.base import (
     IN_MEMORY,

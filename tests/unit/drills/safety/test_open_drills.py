@@ -15,7 +15,7 @@ import pytest
 
 from blackstart.drills.engine import Drill
 from blackstart.drills.engine.rollback import FaultRollbackRunner
-from blackstart.drills.faults.outlets import SWITCHES
+from blackstart.drills.faults.base import SWITCHES
 from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import mounts_answer
