@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field
 
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.faults.base import PLAN, FaultPlan
@@ -13,6 +13,7 @@ from blackstart.drills.safety.open_faults import REOPENED
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
+from blackstart.model.network.dhcp_offer import DhcpOffer
 from blackstart.model.outages.impact import impact
 from blackstart.model.results import dhcp_results
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
@@ -26,7 +27,6 @@ from blackstart.runtime.invocation import blackstart_command
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_UNITS})
 _RENEWING_UNITS = frozenset({*_DHCP_UNITS, *DNS_SERVER_UNITS})
-RETRY_S = 2.0
 
 
 def restarts_dhcp_or_maas(plan: FaultPlan) -> bool:
@@ -34,31 +34,43 @@ def restarts_dhcp_or_maas(plan: FaultPlan) -> bool:
     return plan.fault == "service-restart" and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
 
 
-def with_compared_offers(site: SiteDrivers, before: SiteFacts, after: SiteFacts) -> SiteFacts:
-    """Return ``after`` with the tests that changed offers need.
+@dataclass
+class DhcpOfferPoller:
+    """Tests changed offers, and repeats the test of a name server or router that fell silent."""
 
-    A name server or router that has stopped answering gets the ``settle`` time to return.
-    """
-    tester, inventory = site.offer_tester, site.inventory
-    if tester is None:
-        return after
-    deadline = site.clock.monotonic() + inventory.settle
-    offers = {
-        server: tester.test_change(before.dhcp_offer_details.get(server, offer), offer)
-        for server, offer in after.dhcp_offer_details.items()
-    }
-    while True:
-        after = after.model_copy(update={"dhcp_offer_details": dict(offers)})
-        pending = [
+    site: SiteDrivers
+    before: SiteFacts
+    is_pending: bool = True
+    _received: Mapping[str, DhcpOffer] | None = None
+    _tested: dict[str, DhcpOffer] = field(default_factory=dict)
+    _pending_servers: list[str] = field(default_factory=list)
+
+    def poll(self, after: SiteFacts) -> SiteFacts:
+        """Run the tests that are due, and return ``after`` with the tested offers."""
+        tester = self.site.offer_tester
+        if tester is None:
+            self.is_pending = False
+            return after
+        earlier = self.before.dhcp_offer_details
+        if after.dhcp_offer_details != self._received:
+            self._received = after.dhcp_offer_details
+            self._tested = {
+                server: tester.test_change(earlier.get(server, offer), offer)
+                for server, offer in self._received.items()
+            }
+        else:
+            for server in self._pending_servers:
+                self._tested[server] = tester.retest(earlier[server], self._tested[server])
+        after = after.model_copy(update={"dhcp_offer_details": dict(self._tested)})
+        self._pending_servers = [
             server
-            for server, changes in changes_by_server(inventory, before, after).items()
+            for server, changes in changes_by_server(
+                self.site.inventory, self.before, after
+            ).items()
             if any(change.is_same_value for change in changes)
         ]
-        if not pending or site.clock.monotonic() >= deadline:
-            return after
-        site.clock.sleep(RETRY_S)
-        for server in pending:
-            offers[server] = tester.retest(before.dhcp_offer_details[server], offers[server])
+        self.is_pending = bool(self._pending_servers)
+        return after
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,12 +5,13 @@ Dual-stack clients prefer these records, so they must survive a fault although n
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
+
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.collect.dns_queries import PAUSE_S, SILENT_AFTER
 
-RETRY_S = 2.0
 Answers = dict[str, Observed[tuple[str, ...]]]
 
 
@@ -19,36 +20,47 @@ def with_ipv6_records_before(site: SiteDrivers, facts: SiteFacts) -> SiteFacts:
     dns = site.inventory.dns
     if dns is None:
         return facts
-    names = [name for name, it in dns.names.items() if all(a.version == 4 for a in it.addresses)]
-    found: Answers = {}
+    names = [
+        name
+        for name, entry in dns.names.items()
+        if all(address.version == 4 for address in entry.addresses)
+    ]
+    records: Answers = {}
     for server in dns.servers:
         silent = 0
         for name in names:
             answer = _query(site, f"{server}/{name}")
             if answer.value:
-                found[f"{server}/{name}"] = answer
+                records[f"{server}/{name}"] = answer
             # A forwarder without its upstream answers only for the record types that it has.
             silent = 0 if answer.known else silent + 1
             if silent >= SILENT_AFTER:
                 break
-    return facts.model_copy(update={"ipv6_records": found})
+    return facts.model_copy(update={"ipv6_records": records})
 
 
-def with_ipv6_records_after(site: SiteDrivers, before: SiteFacts, after: SiteFacts) -> SiteFacts:
-    """Return ``after`` with the same records, giving lost ones the ``settle`` time to return."""
-    deadline = site.clock.monotonic() + site.inventory.settle
-    was, found = before.ipv6_records, Answers()
-    pending = [key for key in was if key in after.dns_answers and after.dns_answers[key].known]
-    while True:
-        found |= {key: _query(site, key) for key in pending}
-        pending = [
-            key
-            for key in pending
-            if compare_records(was[key].value or (), found[key].value or ()).lost
-        ]
-        if not pending or site.clock.monotonic() >= deadline:
-            return after.model_copy(update={"ipv6_records": found})
-        site.clock.sleep(RETRY_S)
+@dataclass
+class Ipv6RecordPoller:
+    """Queries the AAAA records from ``before`` a fault, until each has returned."""
+
+    site: SiteDrivers
+    before: SiteFacts
+    is_pending: bool = True
+    _answers: Answers = field(default_factory=dict)
+
+    def poll(self, after: SiteFacts) -> SiteFacts:
+        """Query the records that are still lost, and return ``after`` with all answers so far."""
+        responding = {key for key, answer in after.dns_answers.items() if answer.known}
+        keys = [key for key in self.before.ipv6_records if key in responding]
+        self._answers |= {key: _query(self.site, key) for key in keys if self._is_lost(key)}
+        self.is_pending = any(map(self._is_lost, keys))
+        return after.model_copy(update={"ipv6_records": {key: self._answers[key] for key in keys}})
+
+    def _is_lost(self, key: str) -> bool:
+        addresses = self._answers[key].value if key in self._answers else None
+        return bool(
+            compare_records(self.before.ipv6_records[key].value or (), addresses or ()).lost
+        )
 
 
 def _query(site: SiteDrivers, key: str) -> Observed[tuple[str, ...]]:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import partial
 
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.engine.scenario_errors import is_failure, is_interruption, judge_error
-from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drills.invariants.base import DrillEvidence, Invariant, StateComparingInvariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
@@ -18,9 +17,7 @@ from blackstart.drills.invariants.findings import explain_missing_targets
 from blackstart.drills.invariants.never_down import never_all_down
 from blackstart.drills.invariants.no_oom_kills import NoOomKillsInvariant
 from blackstart.drills.invariants.nothing_else_changed import (
-    comparable_facts,
     differences_after_drill,
-    is_start_of_guest,
     nothing_else_changed,
 )
 from blackstart.drills.invariants.rows import (
@@ -30,34 +27,13 @@ from blackstart.drills.invariants.rows import (
     judge_row,
 )
 from blackstart.drills.safety.journal import CUSTOM_INVARIANTS
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import describe_error
 from blackstart.model.results.host_comparison import STEP, HostStateDiff
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
-from blackstart.model.snapshots.differences import FactDifference, apply_tolerances, compare
-from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.values.durations import format_duration, format_time_left
-
-SETTLE_POLL_S = 2.0
-TELL_S = 30.0
-MOST_TOLD = 6
-
-
-@dataclass
-class _WaitProgressReporter:
-    """Reports what the drill is waiting for, immediately and then every 30 s."""
-
-    site: SiteDrivers
-    log: DrillLogWriter
-    _reported_at: float | None = None
-
-    def report_waiting_for(self, what: str) -> None:
-        now = self.site.clock.monotonic()
-        if self._reported_at is None or now - self._reported_at >= TELL_S:
-            self._reported_at = now
-            self.log.note(ProgressMessage(f"still waiting for {what}", ProgressMessageKind.WAITING))
+from blackstart.model.snapshots.differences import FactDifference, apply_tolerances
+from blackstart.model.values.durations import format_duration
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,9 +53,7 @@ class InvariantEvaluator:
         if listener is not None:
             listener.start()
         try:
-            states.wait_until_back(
-                deadlines, _WaitProgressReporter(self.site, self.log).report_waiting_for
-            )
+            states.wait_until_back(deadlines, wait_reporter(self.site.clock, self.log.note))
             is_valid = not states.has_waited
         finally:
             if listener is not None and not is_valid:
@@ -97,35 +71,6 @@ class InvariantEvaluator:
         """Record and display judgements that were made elsewhere."""
         for judgement in judgements:
             self._report_judgement(judgement)
-
-    def wait_for_settled_facts(
-        self, before: SiteFacts, compared: Collection[str] = (), hosts: Collection[str] = ()
-    ) -> SiteFacts:
-        """Poll the site until values that recover gradually match ``before``; return its facts.
-
-        The wait ends after the inventory's ``settle`` time. It begins by waiting for undeclared
-        guests, which have no probe, unless they were ``compared`` with their hosts. The failed
-        units of ``hosts`` have been awaited already.
-        """
-        waiting = _WaitProgressReporter(self.site, self.log)
-        wait_for_undeclared(self.site, before, waiting.report_waiting_for, compared)
-        clock, settle = self.site.clock, self.site.inventory.settle
-        deadline = clock.monotonic() + settle
-        comparable = partial(comparable_facts, self.site.inventory)
-        while True:
-            after = with_undeclared_guests_after(self.site, before, self.site.facts())
-            differences = compare(comparable(before), comparable(after))
-            moving = [item.path for item in differences if _may_settle(item, hosts)]
-            moving = [path for path in moving if not is_start_of_guest(path, compared)]
-            if not moving or clock.monotonic() >= deadline:
-                return after
-            more = f" and {len(moving) - MOST_TOLD} more" if len(moving) > MOST_TOLD else ""
-            left = format_time_left(deadline - clock.monotonic())
-            waiting.report_waiting_for(
-                f"{', '.join(moving[:MOST_TOLD])}{more} to return to the state before the fault "
-                f"({left})"
-            )
-            clock.sleep(SETTLE_POLL_S)
 
     def judge(
         self,
@@ -246,13 +191,6 @@ class InvariantEvaluator:
 def harm_invariants(invariants: Iterable[Invariant]) -> list[Invariant]:
     """Return the invariants whose failure is definite even if the fault ended early."""
     return [invariant for invariant in invariants if isinstance(invariant, NoOomKillsInvariant)]
-
-
-def _may_settle(difference: FactDifference, awaited_hosts: Collection[str]) -> bool:
-    return difference.klass == "converging" and not any(
-        (difference.path, difference.after) == (f"hosts/{host}/system_state", "degraded")
-        for host in awaited_hosts
-    )
 
 
 def _as_differences(table: HostStateDiff) -> list[FactDifference]:

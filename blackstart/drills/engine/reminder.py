@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol, runtime_checkable
 
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import Clock
 
 EVERY_S = 30.0
@@ -28,11 +29,15 @@ def describe_wait_condition(condition: Callable[[], object]) -> str:
 
 
 class MessageThrottle:
-    """Rate-limits messages to one every ``EVERY_S`` seconds, starting after the first interval."""
+    """Rate-limits messages to one every ``EVERY_S`` seconds.
 
-    def __init__(self, clock: Clock, show: Callable[[str], None]) -> None:
-        self._clock, self._show = clock, show
-        self._due_at = clock.monotonic() + EVERY_S
+    The first is shown after one interval, unless ``at_once`` is set.
+    """
+
+    def __init__(self, clock: Clock, show: Callable[[str], None], *, at_once: bool = False) -> None:
+        self._clock = clock
+        self._show = show
+        self._due_at = clock.monotonic() + (0.0 if at_once else EVERY_S)
 
     def __call__(self, text: str) -> None:
         """Show the text unless a message was shown too recently."""
@@ -40,3 +45,11 @@ class MessageThrottle:
         if now >= self._due_at:
             self._due_at = now + EVERY_S
             self._show(text)
+
+
+def wait_reporter(clock: Clock, show: Callable[[str], None]) -> Callable[[str], None]:
+    """Return a function that shows what a wait is for, at once and then at intervals."""
+    remind = MessageThrottle(clock, show, at_once=True)
+    return lambda what: remind(
+        ProgressMessage(f"still waiting for {what}", ProgressMessageKind.WAITING)
+    )

@@ -26,12 +26,10 @@ from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.dhcp_servers import (
     DhcpServerReporter,
     restarts_dhcp_or_maas,
-    with_compared_offers,
 )
 from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import score_forecast
-from blackstart.drills.engine.ipv6_records import with_ipv6_records_after
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
@@ -43,11 +41,16 @@ from blackstart.drills.engine.preflight import (
     stop_conditions,
     with_test_leases,
 )
-from blackstart.drills.engine.reminder import MessageThrottle, describe_wait_condition
+from blackstart.drills.engine.reminder import (
+    MessageThrottle,
+    describe_wait_condition,
+    wait_reporter,
+)
 from blackstart.drills.engine.resolver_probes import DnsOutageTimer
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import is_failure, judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
+from blackstart.drills.engine.settling import POLLERS, SettleWaiter
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import (
     compared_guests,
@@ -89,7 +92,6 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.collect.maas_names import with_maas_names_after
 from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.pace import normal_timeouts, paced
 from blackstart.runtime.invocation import blackstart_command
@@ -508,9 +510,15 @@ class DrillExecutor:
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
             may_judge = may_judge and self._wait_for_hosts_and_suites(judging)
-            after = snapshot = judging.wait_for_settled_facts(
-                self._before, compared_guests(self._states.records), self._compared_hosts
+            settling = SettleWaiter(
+                self._site,
+                self._before,
+                wait_reporter(self._clock, self._log.note),
+                compared_guests(self._states.records),
+                self._compared_hosts,
+                POLLERS if may_judge else (),
             )
+            after = settling.run()
             if may_judge:
                 after = self._with_final_tests(after)
             self._log.save_facts("facts-after.json", after)
@@ -533,7 +541,7 @@ class DrillExecutor:
         if may_judge and not is_cut_short and self._forecaster is not None:
             score_forecast(self._forecaster, self._log)
         self.close()
-        self._keep_last_reads(last_reads, snapshot if may_judge else None)
+        self._keep_last_reads(last_reads, settling.snapshot if may_judge else None)
 
     def _judge_everything(
         self,
@@ -556,10 +564,7 @@ class DrillExecutor:
         """Add the facts that only the last snapshot has."""
         states = {name: record.after for name, record in self._states.records.items()}
         after = with_undeclared_containers(self._site.inventory, after, states)
-        after = with_test_leases(self._site, self._log, after)
-        after = with_ipv6_records_after(self._site, self._before, after)
-        after = with_maas_names_after(self._site, self._before, after)
-        return with_compared_offers(self._site, self._before, after)
+        return with_test_leases(self._site, self._log, after)
 
     def _allows_judging(self, judgement: Judgement) -> bool:
         """Return whether the site is still judged after a result from before its recovery.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.names import is_refusal
@@ -17,8 +18,6 @@ from blackstart.model.network.maas_names import (
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.collect.dns_queries import PAUSE_S, SILENT_AFTER, Answer
 
-RETRY_S = 5.0
-
 
 def with_maas_names(site: SiteDrivers, facts: SiteFacts) -> SiteFacts:
     """Return the facts with the answers of MAAS's DNS server for a sample of its names."""
@@ -30,23 +29,34 @@ def with_maas_names(site: SiteDrivers, facts: SiteFacts) -> SiteFacts:
     return _with_lookups(facts, MaasNameLookups(server=server.name, answers=answers))
 
 
-def with_maas_names_after(site: SiteDrivers, before: SiteFacts, after: SiteFacts) -> SiteFacts:
-    """Return ``after`` with the names that resolved before; lost ones get the ``settle`` time."""
-    earlier = lookups_of(before.maas)
-    server = maas_dns_server(site.inventory)
-    if earlier is None or server is None or after.maas is None:
-        return after
-    deadline = site.clock.monotonic() + site.inventory.settle
-    answers: dict[str, Answer] = {}
-    pending = earlier.resolved
-    while True:
-        answers |= _query(site, server.address, pending)
-        facts = _with_lookups(after, MaasNameLookups(server=server.name, answers=answers))
-        pending = lost_maas_names(before, facts)
-        is_refused = any(map(is_refusal, answers.values()))
-        if not pending or is_refused or site.clock.monotonic() >= deadline:
-            return facts
-        site.clock.sleep(RETRY_S)
+@dataclass
+class MaasNamePoller:
+    """Queries the names that resolved ``before`` a fault, until each resolves again."""
+
+    site: SiteDrivers
+    before: SiteFacts
+    is_pending: bool = True
+    _answers: dict[str, Answer] = field(default_factory=dict)
+
+    def poll(self, after: SiteFacts) -> SiteFacts:
+        """Query the names that are still lost, and return ``after`` with all answers so far."""
+        earlier = lookups_of(self.before.maas)
+        server = maas_dns_server(self.site.inventory)
+        if earlier is None or server is None or after.maas is None:
+            self.is_pending = False
+            return after
+        names = self._names_to_retry(after, server.name) if self._answers else earlier.resolved
+        self._answers = self._answers | _query(self.site, server.address, names)
+        self.is_pending = bool(self._names_to_retry(after, server.name))
+        return self._with_answers(after, server.name)
+
+    def _names_to_retry(self, after: SiteFacts, server: str) -> list[str]:
+        if any(map(is_refusal, self._answers.values())):
+            return []
+        return lost_maas_names(self.before, self._with_answers(after, server))
+
+    def _with_answers(self, after: SiteFacts, server: str) -> SiteFacts:
+        return _with_lookups(after, MaasNameLookups(server=server, answers=self._answers))
 
 
 def _query(site: SiteDrivers, address: str, names: Iterable[str]) -> dict[str, Answer]:

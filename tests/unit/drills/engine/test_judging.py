@@ -1,18 +1,16 @@
-"""The last phase of a drill: waiting for the site to settle, and reporting every judgement."""
+"""The last phase of a drill: reporting every judgement."""
 
 from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine import judging
-from blackstart.drills.engine.judging import MOST_TOLD, InvariantEvaluator
+from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.no_oom_kills import no_oom_kills
 from blackstart.model.results.host_comparison import STEP
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
-from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import good, put, seen, series, site, with_series
 from tests.support.states.assessment_cases import BROKEN, WELL, entry
 
@@ -21,20 +19,12 @@ class Drill:
     """The site, its clock and the drill's log."""
 
     def __init__(self):
-        self.clock, self.inventory, self.now = self, site(settle="70s"), 1000.0
+        self.clock, self.inventory, self.now = self, site(), 1000.0
         self.notes, self.steps, self.judged = [], {}, []
         self.note, self.evaluator = self.notes.append, InvariantEvaluator(self, self)
 
     def wall(self):
         return self.now
-
-    monotonic = wall
-
-    def sleep(self, seconds):
-        self.now += seconds
-
-    def facts(self):
-        return good().after
 
     def write(self, step, **data):
         self.steps[step] = data
@@ -47,36 +37,6 @@ class Drill:
 
     def record_unproven(self, name, target, _reason):
         self.judged.append((name, target, "unproven"))
-
-
-@pytest.mark.parametrize(("count", "names"), [(MOST_TOLD, "5 to"), (MOST_TOLD + 2, "5 and 2 more")])
-def test_wait_for_the_site_to_settle_is_reported_every_30_seconds_until_it_ends(
-    monkeypatch, count, names
-):
-    moving = [SimpleNamespace(path=str(it), klass="converging") for it in range(count)]
-    monkeypatch.setattr(judging, "compare", lambda *_: moving)
-    drill = Drill()
-    drill.evaluator.wait_for_settled_facts(good().before)
-    assert [*map(str, drill.notes)] == [Ending(f"{names}...(at most {it}s)") for it in (70, 40, 10)]
-    assert drill.now == 1070
-
-
-@pytest.mark.parametrize(
-    ("path", "after", "waited_s"),
-    [
-        ("hosts/a/system_state", "degraded", 0),
-        ("hosts/a/system_state", "starting", 70),
-        ("hosts/b/system_state", "degraded", 70),
-    ],
-)
-def test_drill_does_not_wait_again_for_a_host_whose_state_was_already_compared(
-    monkeypatch, path, after, waited_s
-):
-    difference = SimpleNamespace(path=path, after=after, klass="converging")
-    monkeypatch.setattr(judging, "compare", lambda *_: [difference])
-    drill = Drill()
-    drill.evaluator.wait_for_settled_facts(good().before, hosts={"a"})
-    assert drill.now == 1000 + waited_s
 
 
 PASSED = Judgement(name="own", target="a1", verdict=Verdict.PASS, reason="")

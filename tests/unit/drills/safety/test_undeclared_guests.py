@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from blackstart.drills.engine.judging import InvariantEvaluator
+from blackstart.drills.engine.reminder import wait_reporter
+from blackstart.drills.engine.settling import SettleWaiter
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     wait_for_undeclared,
@@ -184,9 +185,8 @@ class TestAfterwards:
         still_starting = SimpleNamespace(has_finished_autostart=lambda node, since: False)
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
-        InvariantEvaluator(
-            site, BriefProgressPrinter(site.clock.monotonic, said.append)
-        ).wait_for_settled_facts(self.BEFORE)
+        printer = BriefProgressPrinter(site.clock.monotonic, said.append)
+        SettleWaiter(site, self.BEFORE, wait_reporter(site.clock, printer.note)).run()
         assert said[0].endswith("undeclared guests to start again (not in the inventory): a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)

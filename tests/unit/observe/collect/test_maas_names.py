@@ -1,15 +1,17 @@
 """A sample of the names in MAAS's API is queried around a drill, and judged by names-resolve."""
 
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
 from blackstart.drills.invariants import default_invariants, names_resolve
+from blackstart.drivers.time import Deadline, poll_until
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.network.maas_names import MAX_LASTING_NAMES, lookups_of, sample_maas_names
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import unknown_record
-from blackstart.observe.collect.maas_names import with_maas_names, with_maas_names_after
+from blackstart.observe.collect.maas_names import MaasNamePoller, with_maas_names
 from blackstart.observe.collect.snapshots import FACTS, take_snapshots
 from tests.support.invariants.drill_evidence import good, lost, seen, site
 from tests.support.servers.fake_dns import Clock
@@ -35,7 +37,9 @@ def drill(failures, after=None, earlier_failures=None, **sections):
     """Return the results of names-resolve for a drill after which these queries fail."""
     before = with_maas_names(drivers(earlier_failures, **sections), facts())
     later = drivers(failures, **sections)
-    after = with_maas_names_after(later, before, after or facts())
+    poller, deadline = MaasNamePoller(later, before), Deadline.after(later.clock, 30)
+    poll = partial(poller.poll, after or facts())
+    after = poll_until(deadline, poll, lambda _: not poller.is_pending, poll_s=2)
     return names_resolve().judge(good(inventory=later.inventory, before=before, after=after))
 
 
