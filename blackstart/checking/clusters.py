@@ -130,7 +130,7 @@ def _expect_none(
         not failed,
         "; ".join(ruling.text for ruling in failed),
         evidence=cluster_evidence(ruling.cluster for ruling in failed),
-        fix="; ".join(dict.fromkeys(step for it in failed for step in it.fix.split("; "))),
+        fix="; ".join(dict.fromkeys(step for ruling in failed for step in ruling.fix_steps)),
         harms=harms,
         items=(ruling.cluster.key for ruling in failed),
     )

@@ -17,8 +17,8 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.clusters.quorum import find_quorum_wait
 
-_ADD_MEMBER = "plan for that outage, or add a member on another host"
-_ADD_REPLICA = "plan for that outage, or give each volume a replica on another host"
+_ADD_MEMBER = ("plan for that outage, or add a member on another host",)
+_ADD_REPLICA = ("plan for that outage, or give each volume a replica on another host",)
 _NAMED_VOLUMES = 3
 
 
@@ -47,8 +47,13 @@ class MemberLossVerdict:
     cluster: Cluster
     outcome: MemberLossOutcome
     text: str
-    fix: str = ""
+    fix_steps: tuple[str, ...] = ()
     is_unconfirmed: bool = False
+
+    @property
+    def fix(self) -> str:
+        """The steps of the fix as one text."""
+        return "; ".join(self.fix_steps)
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +197,7 @@ def can_lose(cluster: Cluster, lost: Sequence[ClusterMember]) -> MemberLossVerdi
         text = f"could not determine whether {cluster.title} can lose {names}: {reason}"
         return MemberLossVerdict(cluster, MemberLossOutcome.UNKNOWN, text)
     for text, fix in _hazards(cluster, lost):
-        return MemberLossVerdict(cluster, MemberLossOutcome.DEGRADED, text, fix)
+        return MemberLossVerdict(cluster, MemberLossOutcome.DEGRADED, text, (fix,))
     if cluster.counts_copies:
         return _count_copies(cluster, lost, names)
     return _ask_or_count_members(cluster, lost, names, answers)
@@ -302,17 +307,17 @@ def _depends_on(cluster: Cluster, unseen: Sequence[ClusterMember], names: str) -
     if not (unconfirmed := [member for member in unseen if member.is_unconfirmed]):
         return _unseen(cluster, text)
     text += f": {'; '.join(map(cluster.describe, unconfirmed))}"
-    fix = "; ".join(label_fix_with_machine(member.machine, member.fix) for member in unconfirmed)
-    return MemberLossVerdict(cluster, MemberLossOutcome.UNSEEN, text, fix, is_unconfirmed=True)
+    steps = tuple(label_fix_with_machine(member.machine, member.fix) for member in unconfirmed)
+    return MemberLossVerdict(cluster, MemberLossOutcome.UNSEEN, text, steps, is_unconfirmed=True)
 
 
 def _unseen(cluster: Cluster, text: str) -> MemberLossVerdict:
     spots = cluster.blindspots
     fixes = dict.fromkeys(spot.fix for spot in spots if spot.fix)
-    fix = "; ".join(fixes) or "add the cluster's other hosts to the inventory"
-    return MemberLossVerdict(
-        cluster, MemberLossOutcome.UNSEEN, ": ".join([text, *(it.text for it in spots[:1])]), fix
-    )
+    steps = tuple(fixes) or ("add the cluster's other hosts to the inventory",)
+    if spots:
+        text += f": {spots[0].text}"
+    return MemberLossVerdict(cluster, MemberLossOutcome.UNSEEN, text, steps)
 
 
 def _degraded(
@@ -321,9 +326,9 @@ def _degraded(
     first = min(damage, key=lambda item: item.is_recovering)
     more = f" (and {len(damage) - 1} more)" if len(damage) > 1 else ""
     subject = (first.member.machine or first.member.instance) if first.member else cluster.title
-    fix = "; ".join(filter(None, (f"repair {subject} first", first.fix)))
+    steps = tuple(filter(None, (f"repair {subject} first", first.fix)))
     if first.is_recovering:
-        fix = f"wait until {subject} has caught up"
+        steps = (f"wait until {subject} has caught up",)
     return MemberLossVerdict(
-        cluster, MemberLossOutcome.DEGRADED, f"{first.text}{more}, so {consequence}", fix
+        cluster, MemberLossOutcome.DEGRADED, f"{first.text}{more}, so {consequence}", steps
     )
