@@ -39,6 +39,7 @@ from tests.simulation.journal_text import Telling
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
 from tests.support.drills.kill_points import copy, fork, scratch
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 class Dead(BaseException):
@@ -179,7 +180,7 @@ class Story:
         resume(self.harness.leases, self.world.inventory.site)
 
     def _expect(self, what: str, *words: str) -> None:
-        text, ails = " ".join(words), self.world.differences_from_initial_state()
+        text, ails = " ".join(words), differences_from_initial_state(self.world)
         seen: object = ails
         if what == "open":
             seen = len(self.harness.open())

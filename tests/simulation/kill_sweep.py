@@ -15,6 +15,7 @@ from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSit
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises
 from tests.support.drills.kill_points import AGAIN, Kill, Reaper, Swept, fingerprint
+from tests.support.drills.world_state import differences_from_initial_state
 
 HEALS_IN_S = 10.0
 """Seconds after the lease in which a dead-man must have undone the fault."""
@@ -66,7 +67,7 @@ def heals_without_harness(world: SimulatedSiteState, family: str) -> None:
     world.clock.pass_without_harness(OFF_S.get(family, 0.0) + BOOTS_IN_S)
     ails = [
         it
-        for it in world.differences_from_initial_state()
+        for it in differences_from_initial_state(world)
         if "wiped" not in it and it not in waiting
     ]
     assert not ails, f"not healed without the harness: {ails}"
@@ -83,8 +84,8 @@ def recovers(kill: Kill, family: str, admitted: set[str]) -> None:
     assert not unproven, f"recover did not prove: {unproven}"
     assert not harness.open(), f"still open: {harness.open()}"
     world.clock.pass_without_harness(BOOTS_IN_S)
-    assert not world.differences_from_initial_state(), (
-        f"not as it was after recover: {world.differences_from_initial_state()}"
+    assert not differences_from_initial_state(world), (
+        f"not as it was after recover: {differences_from_initial_state(world)}"
     )
     strays = harness.recovering().leftover_deadman_files()
     assert not strays, f"left: {strays}"

@@ -19,6 +19,7 @@ from tests.support.drills.maas_scenarios import (
     reasons,
     site,
 )
+from tests.support.drills.world_state import differences_from_initial_state
 
 TARGETS = {
     "test_maas_restart": "dns1",
@@ -49,7 +50,7 @@ def test_maas_scenario_passes_on_a_healthy_site(tmp_path: Path, name: str, targe
     harness = run(tmp_path, name, target)
     assert harness.verdict() == "pass", harness.watcher.notes
     assert not harness.open()
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 RESTARTS = [name for name in TARGETS if name.endswith(("_restart", "_guest_reboot"))]
@@ -136,7 +137,7 @@ def test_dns_outage_drill_keeps_named_stopped_although_maas_tries_to_restart_it(
 ) -> None:
     harness = run(tmp_path, "test_name_server_away", "dns1", watched=frozenset({"named.service"}))
     assert harness.verdict() == "pass"
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_additional_maas_controller_gets_maas_drills_but_no_dhcp_drills() -> None:

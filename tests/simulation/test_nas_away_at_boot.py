@@ -12,6 +12,7 @@ from blackstart.loader.inventory import load
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_nas_outage.py"))[
@@ -22,7 +23,7 @@ SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_nas_outage.py"))[
 def test_drill_passes_when_an_nfs_client_boots_while_the_nas_is_down(tmp_path: Path) -> None:
     world = SimulatedSiteState(load(CASES / "inventory.yaml"))
     SCENARIO(Harness(tmp_path, world).drill(budget_s=900.0), "nas1")
-    assert world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(world) == ()
 
 
 def test_drill_fails_when_an_nfs_client_hangs_at_boot_waiting_for_the_nas(

@@ -29,6 +29,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.summary import write_summary
 from tests.support.drills.fault_families import CASES, promises
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
 BOTH = {"protocols": ["nfs", "smb"], "max_duration": "10m"}
@@ -126,7 +127,7 @@ def test_nas_stop_stops_both_protocols_and_is_observed_on_each(tmp_path: Path) -
     (active,) = harness.journal().of("fault.active")
     assert "mount/nfs on a2 hangs" in active.data["proof"]
     assert "mount/smb on a2 hangs" in active.data["proof"]
-    assert world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(world) == ()
 
 
 def test_nas_stop_is_unproven_if_smb_sessions_survive(

@@ -14,6 +14,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.sites.nas_without_ssh import site
 
 
@@ -37,7 +38,7 @@ def test_drill_on_a_site_whose_nas_has_no_ssh_passes_and_lists_what_was_not_chec
     here = harness(tmp_path, world)
     assert here.run(fault_of(family)) == "pass"
     assert world.bitten
-    assert world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(world) == ()
     journal = here.journal()
     said = {it.data["guard"]: it.data["because"] for it in journal.of("guard.answer")}
     assert said["healthy"] == (

@@ -16,6 +16,7 @@ from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.harness import Harness
 from tests.support.drills.service_drills import FILE, run_to_end, run_to_open_fault
+from tests.support.drills.world_state import differences_from_initial_state
 
 SERVICE = ServiceTarget("box", "named.service", "unit")
 STAYS_DOWN = frozenset({SERVICE.name})
@@ -39,7 +40,7 @@ def test_oom_kill_passes_and_names_its_victim_when_the_service_returns(tmp_path)
     harness, made, block = drill(tmp_path, oom_kill(SERVICE))
     run_to_end(made, block)
     assert effect_line(made).endswith("MiB) of named.service, and nothing else")
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_oom_kill_fails_and_starts_the_service_when_it_stays_down(tmp_path):
@@ -48,7 +49,7 @@ def test_oom_kill_fails_and_starts_the_service_when_it_stays_down(tmp_path):
     )
     with pytest.raises(DrillFailed, match=r"killed and not running: named\.service \(set Restart"):
         run_to_end(made, block)
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 @pytest.mark.parametrize("by_dead_man", [True, False], ids=["dead-man", "recover"])
@@ -56,12 +57,12 @@ def test_killed_service_is_started_when_blackstart_dies(tmp_path, by_dead_man):
     lies = SimulatedFailures(stays_down=STAYS_DOWN, deadman_idle=not by_dead_man)
     harness = Harness(tmp_path, SimulatedSiteState(load(FILE), lies))
     plan = run_to_open_fault(harness, oom_kill(SERVICE))
-    assert harness.world.differences_from_initial_state()
+    assert differences_from_initial_state(harness.world)
     if by_dead_man:
         harness.world.clock.sleep(plan.deadman.lease_s + 10)
     else:
         assert [result.proof.holds for result in harness.recover()] == [True]
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_until_oom_names_its_victim_and_what_it_left_untested(tmp_path):

@@ -21,6 +21,7 @@ from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.service_drills import FILE, drill, run_to_end, run_to_open_fault
+from tests.support.drills.world_state import differences_from_initial_state
 
 TEXT = FILE.read_text()
 
@@ -86,7 +87,7 @@ def test_container_deletion_fault_on_a_node_restarts_docker_instead_of_rebooting
     harness, made, block = drill(tmp_path, remove_compose_containers("box"))
     assert "every other Docker container on box" in run_to_end(made, block).blast_radius
     assert harness.world.bitten == ["wipe box", "restart-unit box"]
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_drill_fails_and_restores_deleted_containers_when_the_node_does_not_redeploy_them(tmp_path):
@@ -95,7 +96,7 @@ def test_drill_fails_and_restores_deleted_containers_when_the_node_does_not_rede
     )
     with pytest.raises(DrillFailed, match=r"photos was not redeployed.*/srv/photos .*up --det"):
         run_to_end(made, block)
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_container_deletion_fault_on_a_guest_deletes_the_containers_then_stops_the_guest(tmp_path):
@@ -118,7 +119,7 @@ def test_oom_drill_fails_and_restarts_the_killed_service_when_it_stays_down(tmp_
     harness, made, block = drill(tmp_path, fill_memory_until_oom("box"), lies)
     with pytest.raises(DrillFailed, match=r"killed and not running: docker\.service \(set Restart"):
         run_to_end(made, block)
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_oom_drill_fails_when_another_service_crashes_even_though_the_undo_restarts_it(tmp_path):
@@ -133,7 +134,7 @@ def test_oom_drill_fails_when_another_service_crashes_even_though_the_undo_resta
 
     with pytest.raises(DrillFailed, match=f"crashed and not running: {bystander}"):
         scenario()
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_oom_drill_on_a_host_without_guests_is_refused_unless_selected_by_name(tmp_path):
@@ -176,9 +177,9 @@ def test_deadman_timer_or_recover_restores_a_node_when_blackstart_dies_after_inj
     )
     harness = Harness(tmp_path, SimulatedSiteState(load(FILE), lies))
     plan = run_to_open_fault(harness, make("box"))
-    assert harness.world.differences_from_initial_state()
+    assert differences_from_initial_state(harness.world)
     if by_dead_man:
         harness.world.clock.sleep(plan.deadman.lease_s + 10)
     else:
         assert [it.proof.holds for it in harness.recover()] == [True]
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()

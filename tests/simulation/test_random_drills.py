@@ -21,6 +21,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.kill_points import scratch
+from tests.support.drills.world_state import differences_from_initial_state
 
 from .random_worlds import TARGETS, Drawn, draw
 
@@ -72,8 +73,8 @@ def run(harness: Harness, drawn: Drawn) -> str:
 def no_false_pass(world: SimulatedSiteState, drawn: Drawn, harness: Harness) -> None:
     """What must be so in the world itself when a drill says pass."""
     assert world.bitten, "nothing was broken"
-    assert not world.differences_from_initial_state(), (
-        f"the world is not as it was: {world.differences_from_initial_state()}"
+    assert not differences_from_initial_state(world), (
+        f"the world is not as it was: {differences_from_initial_state(world)}"
     )
     (held,) = harness.journal().of("fault.held")
     early = [name for name, at in world.fired.items() if at < held.at]
@@ -100,9 +101,7 @@ def no_loose_end(world: SimulatedSiteState, harness: Harness) -> None:
         assert not world.drill_leftovers(), f"recovered, and left: {world.drill_leftovers()}"
     for item in left:  # what is still open must really be beyond recover's reach
         beyond = [
-            it
-            for it in world.differences_from_initial_state()
-            if "address" in it or "is down" in it
+            it for it in differences_from_initial_state(world) if "address" in it or "is down" in it
         ]
         assert beyond, f"open without a reason in the world: {item.proof.detail}"
 

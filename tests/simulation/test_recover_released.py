@@ -22,6 +22,7 @@ from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSit
 from tests.support.drills.fault_families import fault_of, site_for
 from tests.support.drills.harness import Harness
 from tests.support.drills.released_faults import leave_open
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
 RELEASED = ROOT / "tests/released"
@@ -80,7 +81,7 @@ def test_recover_reverts_a_fault_from_a_plan_stored_by_an_earlier_release(family
     assert result.proof.holds, result.proof.detail
     assert harness.open() == ()
     world.clock.sleep(60)  # guests boot
-    assert world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(world) == ()
 
 
 def test_recover_does_not_mark_a_fault_as_reverted_when_its_undo_step_is_unknown(tmp_path):
@@ -118,6 +119,6 @@ def test_recover_reverts_the_fault_in_an_earlier_releases_journal_that_ends_at_i
         assert result.proof.holds, (journal, result.proof.detail)
         assert harness.open() == ()
         harness.world.clock.sleep(60)
-        assert harness.world.differences_from_initial_state() == ()
+        assert differences_from_initial_state(harness.world) == ()
         closed += 1
     assert closed == count

@@ -22,6 +22,7 @@ from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 LOST = runpy.run_path(str(SCENARIOS / "test_node_lost.py"))
 
@@ -39,7 +40,7 @@ def rehearsed(
     with suppress(DrillFailed, DrillUnproven):
         scenario(harness.drill(budget_s=900.0), turn)
     assert not harness.world.drill_leftovers()
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
     assert not harness.open()
     said = {
         entry.data["target"]: f"{entry.data['verdict']}: {entry.data['reason']}"

@@ -24,6 +24,7 @@ from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSit
 from tests.support.drills.fault_families import fault_of, promises, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
+from tests.support.drills.world_state import differences_from_initial_state
 
 DRILLS: dict[str, Callable[[], tuple[Fault, ...]]] = {
     "nas-block": lambda: (fault_of("nas-block"),),
@@ -127,8 +128,8 @@ class Run:
             yield "it passed"
         world = self.harness.world
         world.clock.pass_without_harness(60.0)
-        if world.differences_from_initial_state():
-            yield f"not put back: {world.differences_from_initial_state()}"
+        if differences_from_initial_state(world):
+            yield f"not put back: {differences_from_initial_state(world)}"
         if not all(item.proof.holds for item in self.harness.recover()) or self.harness.open():
             yield "its journal cannot be closed afterwards"
 
@@ -181,7 +182,7 @@ def test_sighup_during_a_cold_start_leaves_no_machine_off(
     with pytest.raises(KeyboardInterrupt, match="SIGHUP"):
         run.passes()
     world.clock.pass_without_harness(60.0)  # guests boot after their hypervisors
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
     assert not run.harness.open()
     assert run.harness.verdict() == "unproven"
 

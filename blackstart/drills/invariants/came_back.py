@@ -98,18 +98,6 @@ def judge_hosts(
     ]
 
 
-def judge_host(
-    inventory: Inventory,
-    host: str,
-    record: HostStatesAroundFault,
-    today: date,
-    *,
-    twin: bool = False,
-) -> tuple[list[Judgement], HostStateDiff]:
-    """Return one judgement for each cause of a loss, or one for the host, and the table of both."""
-    return judge_hosts(inventory, {host: record}, today, twin=twin)[0]
-
-
 def _judge_result(
     inventory: Inventory,
     result: RecoveryAssessment,

@@ -276,34 +276,6 @@ class SimulatedSiteState:
         ]
         return (*found, *(f"{armed.host}: dead-man {it}" for it, armed in self.deadmen.items()))
 
-    def differences_from_initial_state(self) -> tuple[str, ...]:
-        """List every difference from the world's initial state, including leftovers of drills."""
-        found = [
-            f"{name} is down" for name in self.hosts if self._should_run(name) != self.host_up(name)
-        ]
-        for name, node in self.nodes.items():
-            if node.address != str(self.inventory.nodes[name].address):
-                found.append(f"{name} has the address {node.address}")
-            if node.wake_at > self.clock.now:
-                found.append(f"{name} has a wake alarm")
-        for name, guest in self.guests.items():
-            if guest.address != str(self.inventory.guests[name].address):
-                found.append(f"{name} has the address {guest.address}")
-        for name, host in self.hosts.items():
-            found += [f"{name}: {unit} does not run" for unit in host.failed_units]
-            found += [f"{name}: {directory} was wiped" for directory in host.wiped]
-            if host.exported != host.declared_exports:
-                found.append(f"{name} exports {sorted(host.exported)}")
-        if self.outage is not None and self.outage.course.phase != "idle":
-            found.append(f"the UPS is {self.outage.course.phase}")
-        if self.sentinel_content != INTACT:
-            found.append("the sentinel has changed")
-        return (*found, *self.drill_leftovers())
-
-    def _should_run(self, name: str) -> bool:
-        """Return whether a host should be running; a guest may be declared as off."""
-        return name in self.nodes or self.inventory.guests[name].running
-
     # -- what blackstart can observe --------------------------------------------------
 
     def answers_ping(self, name: str) -> bool:
@@ -442,7 +414,8 @@ class SimulatedSiteState:
             if guest.node != name:
                 continue
             self.hosts[guest_name].boot()
-            lost = guest_name in self.lies.never_returns or not self._should_run(guest_name)
+            should_run = self.inventory.guests[guest_name].running
+            lost = guest_name in self.lies.never_returns or not should_run
             guest.up_at = None if lost else node.up_at + self._guest_boot_s(guest_name)
             self._assign_address_at_boot(guest_name)
 

@@ -10,7 +10,7 @@ from datetime import date
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import parse
 from blackstart.model.faults import strength
@@ -23,6 +23,7 @@ from blackstart.model.results.verdict import Judgement, worst
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import write_summary
 from tests.support.reports.drill_directory import WALL, ScriptedClock
+from tests.support.states.came_back import judge_host
 
 TEXT = """
 site: home

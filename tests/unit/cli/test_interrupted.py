@@ -26,6 +26,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 @pytest.fixture
@@ -64,7 +65,7 @@ def test_first_ctrl_c_reverts_the_fault(harness: Harness, family: str) -> None:
     assert harness.verdict() == "unproven"
     assert not harness.open()
     harness.world.clock.pass_without_harness(60.0)
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_second_ctrl_c_abandons_the_revert_and_reports_the_fault_as_unreverted(
@@ -83,7 +84,7 @@ def test_second_ctrl_c_abandons_the_revert_and_reports_the_fault_as_unreverted(
     assert harness.steps()[-1] == "drill.end"
     assert len(harness.open()) == 1
     harness.world.clock.pass_without_harness(22.0)
-    assert not harness.world.differences_from_initial_state()  # its dead-man
+    assert not differences_from_initial_state(harness.world)  # its dead-man
     assert [item.proof.holds for item in harness.recover()] == [True]
     assert not harness.open()
 
@@ -108,7 +109,7 @@ def test_revert_of_a_fault_survives_one_ctrl_c_and_is_abandoned_on_the_second(
     assert harness.steps()[-1] == "drill.end"
     assert harness.verdict() == "unproven"
     harness.world.clock.sleep(22.0)  # this process lives on, and leaves its dead-man to itself
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 @pytest.mark.parametrize("between", ["record_error", "roll_back"])
@@ -129,7 +130,7 @@ def test_ctrl_c_between_two_drill_steps_still_reverts_the_fault(
         harness.run(fault_of("nas-block"), body=ctrl_c if between == "record_error" else nothing)
     assert not harness.open()
     assert harness.verdict() == "unproven"
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_deadman_timer_reverts_the_fault_when_the_drills_own_rollback_keeps_crashing(
@@ -144,7 +145,7 @@ def test_deadman_timer_reverts_the_fault_when_the_drills_own_rollback_keeps_cras
     assert "fault.abandoned" in harness.steps()
     assert harness.verdict() == "unproven"
     harness.world.clock.pass_without_harness(22.0)
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 @contextmanager
@@ -213,5 +214,5 @@ def loose_ends(harness: Harness) -> Iterator[str]:
         yield f"left behind: {world.drill_leftovers()}"
     harness.recover()
     world.clock.pass_without_harness(60.0)
-    if harness.open() or world.differences_from_initial_state():
-        yield f"after recover: {harness.open()} {world.differences_from_initial_state()}"
+    if harness.open() or differences_from_initial_state(world):
+        yield f"after recover: {harness.open()} {differences_from_initial_state(world)}"

@@ -14,6 +14,7 @@ from blackstart.plugin.unblocked import NonBlockingWriter
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 class Terminal:
@@ -90,7 +91,7 @@ def test_a_drill_whose_terminal_stands_still_hears_halt_and_reverts(
     with pytest.raises(Exception, match="guests are coming"), drill.fault(fault_of("nas-block")):
         held(drill)
     assert harness.world.clock.now - began < 30.0
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
     assert not harness.open()
     terminal.goes_on.set()
     write.wait_until_written()

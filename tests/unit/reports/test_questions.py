@@ -6,7 +6,7 @@ from datetime import date
 import pytest
 from rich.console import Console
 
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, HostOutages, ServiceOutage
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
@@ -36,6 +36,7 @@ from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.ui.terminal import LABEL_WIDTH, count_rows
 from tests.support.invariants.drill_evidence import site
 from tests.support.reports.drill_directory import Story, make
+from tests.support.states.came_back import judge_host
 from tests.support.states.host_states import address, answer, nginx, state
 
 

@@ -7,11 +7,11 @@ import pytest
 from blackstart.drills.engine.fault_windows import clock_offset
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
-from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.model import ContainerState, HostState
 from blackstart.observe.hoststate.waiting import TimestampedHostState
 from tests.support.drills.state_reader import Host
+from tests.support.states.came_back import judge_host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units

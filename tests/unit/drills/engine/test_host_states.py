@@ -6,10 +6,10 @@ import pytest
 
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
-from blackstart.drills.invariants.came_back import judge_host
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
 from tests.support.drills.state_reader import Host
+from tests.support.states.came_back import judge_host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.file_system_errors import CLEAN, errors
 from tests.support.states.file_system_errors import read as read_mounts

@@ -20,6 +20,7 @@ from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 @pytest.fixture
@@ -69,7 +70,7 @@ def test_rollback_reverts_the_fault_and_confirms_it_before_removing_the_safety_t
         "deadman.disarmed",
         "fault.closed",
     ]
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 @pytest.mark.parametrize("failures", [1, 2])
@@ -175,7 +176,7 @@ def test_rollback_reverts_the_fault_even_when_log_and_output_are_unwritable(
 
     with pytest.raises(JournalError, match=r"no room for fault\.closed"):
         FaultRollbackRunner(harness.site, Full(), gone).revert(plan, UndoStepReverter())
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_rollback_retries_after_an_unexpected_exception(
@@ -191,7 +192,7 @@ def test_rollback_retries_after_an_unexpected_exception(
 
     monkeypatch.setattr(UndoStepReverter, "revert", revert)
     assert unwind(harness, journal, plan).holds
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_rollback_is_not_confirmed_when_the_auto_revert_timer_cannot_be_cancelled(

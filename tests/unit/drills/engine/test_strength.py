@@ -18,6 +18,7 @@ from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 def harness_with(root, **limits):
@@ -133,7 +134,7 @@ def test_dead_man_ends_a_fault_at_the_limit_while_the_block_sleeps(tmp_path, ass
     assert harness.run(fill_disk("box", "80%"), body=sleep) == "unproven"
     assert 30 < ended[0] < 40
     assert "max_duration" in harness.journal().of("judgement")[0].data["reason"]
-    assert harness.world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(harness.world) == ()
 
 
 def test_block_may_assert_after_a_hold_of_the_whole_limit(tmp_path):
@@ -153,7 +154,7 @@ def test_halt_ends_a_long_fault(tmp_path):
     with pytest.raises((DrillUnproven, DrillAborted)):
         fill(harness, settings={"duration": 3600.0})
     assert summarise(harness.drills / "one").fault_duration_s < 30
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_weaker_passes_do_not_permit_a_stronger_drill_unattended(tmp_path):

@@ -18,6 +18,7 @@ from blackstart.loader.inventory import parse
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.sites.nas_without_ssh import site as without_login
 from tests.support.sites.simulated import site_of
@@ -114,7 +115,7 @@ def test_drill_that_cuts_a_client_off_an_smb_share_passes_without_ssh_to_the_nas
     world = smb_site(login=False)
     assert Harness(tmp_path, world, without_login(world)).run(cut_off_from_nas("a2")) == "pass"
     assert world.bitten == ["drop-server a2"]
-    assert world.differences_from_initial_state() == ()
+    assert differences_from_initial_state(world) == ()
 
 
 def test_drill_that_cuts_a_client_off_the_nas_is_unproven_when_the_firewall_has_no_effect(

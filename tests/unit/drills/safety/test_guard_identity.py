@@ -17,6 +17,7 @@ from blackstart.practice.simulation.world import OTHERS_CARD, SimulatedFailures,
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.guard_inputs import answer, refusal, request_for
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 BOX = "bc:24:11:00:00:02"
 GUARD = "guest-identity"
@@ -130,7 +131,7 @@ def test_undo_does_not_start_a_guest_that_took_the_vmid_during_the_drill(tmp_pat
     world.lies.replaced.clear()
     assert [item.proof.holds for item in harness.recover()] == [True]
     world.clock.pass_without_harness(60.0)
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
 
 
 def test_waiving_the_guest_identity_check_is_a_usage_error() -> None:

@@ -17,6 +17,7 @@ from blackstart.practice.simulation.drivers import SimulatedDeadManTimers
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 @pytest.fixture
@@ -33,7 +34,7 @@ def test_halt_reverts_a_running_drill_and_makes_it_unproven(harness: Harness) ->
     assert harness.run(fault_of("nas-block"), body=somebody_halts) == "unproven"
     assert harness.world.clock.now - began < 30.0
     assert not harness.open()
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
     judged = [(it.data["name"], it.data["reason"]) for it in harness.journal().of("judgement")]
     assert [name for name, _ in judged] == ["halted"]
     assert "guests are coming" in judged[0][1]
@@ -87,7 +88,7 @@ def test_halt_command_while_the_deadman_is_being_armed_prevents_fault_injection(
     assert "deadman.armed" in harness.steps()
     assert "fault.injecting" not in harness.steps()
     assert not harness.open()
-    assert not harness.world.differences_from_initial_state()
+    assert not differences_from_initial_state(harness.world)
 
 
 def test_halt_command_during_the_steady_state_wait_prevents_fault_injection(

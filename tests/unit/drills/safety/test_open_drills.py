@@ -28,6 +28,7 @@ from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSit
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.sites.simulated import site_of
 
 __all__ = ["shared"]
@@ -85,7 +86,7 @@ def test_unreverted_fault_is_found_and_reverted_from_another_working_directory(
         there.run(fault_of("guest-stop"))
     (done,) = there.recover()
     assert done.proof.holds
-    assert not there.world.differences_from_initial_state()
+    assert not differences_from_initial_state(there.world)
     assert not entries(there)
     assert there.run(fault_of("guest-stop"), name="two") == "pass"
 
@@ -324,7 +325,7 @@ def test_site_lock_and_halt_apply_to_both_root_and_a_user_with_another_home_dire
 
     assert anna.run(fault_of("nas-block"), body=body) == "unproven"
     assert "halted" in [it.data["name"] for it in anna.journal().of("judgement")]
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
 
 
 @pytest.mark.parametrize("how", [None, *LOST])

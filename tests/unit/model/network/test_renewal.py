@@ -20,6 +20,7 @@ from blackstart.practice.simulation.world import (
 )
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import differences_from_initial_state
 
 
 class Answers:
@@ -188,7 +189,7 @@ def test_drill_is_unproven_when_blackstart_is_suspended_until_the_deadman_fires(
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "unproven"
     assert list(world.fired) == ["one"]
     assert not harness.open()
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
 
 
 def test_drill_is_unproven_when_blackstart_is_suspended_just_before_reverting_the_fault(
@@ -230,7 +231,7 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
     assert harness.run(fault_of("nas-stop")) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]
     assert [(it["name"], it["target"]) for it in judged] == [("recovered", "node/nas1")]
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
 
 
 @pytest.mark.parametrize(
@@ -262,7 +263,7 @@ def test_deadman_reverts_the_fault_when_a_network_outage_outlasts_its_lease(tmp_
     assert healed_at[0] < 14.0 + 12.0 + 10.0
     assert list(world.fired) == ["one"]
     assert harness.recover() == ()
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
 
 
 def test_outage_of_all_dns_servers_is_reported_as_a_failure_even_when_the_deadman_fired(
@@ -307,7 +308,7 @@ def test_fault_stays_listed_as_unreverted_until_recover_can_reach_the_host_again
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     assert len(harness.open()) == 1
-    assert not world.differences_from_initial_state()
+    assert not differences_from_initial_state(world)
     (tried,) = harness.recover()
     assert not tried.proof.holds
     world.clock.pass_without_harness(1000.0 - world.elapsed_s)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.model.repairs.units import enable_units
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import unknown_fact
@@ -25,6 +25,7 @@ from blackstart.observe.hoststate.tolerances import find_tolerance
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.assessment_cases import BROKEN, PORTS, TODAY, WELL, YESTERDAY, entry
+from tests.support.states.came_back import judge_host
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, engines, unit, units
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import unknown_fact
@@ -15,6 +15,7 @@ from blackstart.observe.hoststate.model import (
     ResourceServedByDaemon,
     RunningContainer,
 )
+from tests.support.states.came_back import judge_host
 from tests.support.states.comparison_context import SITE, TODAY
 from tests.support.states.host_states import (
     address,

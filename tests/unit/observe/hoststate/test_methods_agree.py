@@ -9,7 +9,6 @@ import pytest
 
 from blackstart.copies.rehearsal import copy_state
 from blackstart.drills.engine.host_states import DrillHostStates
-from blackstart.drills.invariants.came_back import judge_host
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.results.verdict import worst
@@ -33,6 +32,7 @@ from tests.support.copies.scripted_twin import (
     run,  # noqa: F401
 )
 from tests.support.copies.twin_states import SITE, snapshot
+from tests.support.states.came_back import judge_host
 from tests.support.states.cluster_views import LEADER, cluster, member
 
 BOOTED, TODAY, BUDGET_S = datetime(2030, 1, 1, tzinfo=UTC), date(2030, 1, 1), 180

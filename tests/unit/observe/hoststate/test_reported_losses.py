@@ -10,7 +10,7 @@ from blackstart.copies.twin import comparison as twin_comparison
 from blackstart.copies.twin.change import model as change
 from blackstart.copies.twin.findings import TwinFindingFactory
 from blackstart.copies.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.model.results.finding import FindingOrigin
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import assessment, categories
@@ -25,6 +25,7 @@ from blackstart.verify.verification.stored_states import HostStateSnapshot, PreR
 from tests.support.copies import backup_cases as backups
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import results, trial
+from tests.support.states.came_back import judge_host
 from tests.support.verify.scripted_host import finding
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)

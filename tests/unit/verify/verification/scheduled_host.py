@@ -19,7 +19,7 @@ import pytest
 
 from blackstart.cli.report import read_report_status
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
-from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_host
+from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.loader.inventory import load, parse
@@ -36,6 +36,7 @@ from blackstart.reports.history.record import history
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
 from blackstart.verify.verification.record import SiteStateStore
+from tests.support.states.came_back import judge_host
 from tests.support.verify.scripted_host import Home, scripted_home
 
 LINKS = {"links": {"host": "nas", "tcp": "127.0.0.8:9"}}
