@@ -112,7 +112,7 @@ def enter_mount_namespace() -> None:
 def main() -> None:
     """Measure one mode, and keep the stored results of the others."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("blackstart", type=Path, help="the executable to measure")
+    parser.add_argument("blackstart", type=Path, help="the executable of this checkout")
     parser.add_argument("cases", type=Path, help="the suite's directory `clients`")
     parser.add_argument("--baseline", type=Path, help="an older executable to measure as well")
     parser.add_argument("--busy", action="store_true", help="judge healthy reboots under load")
@@ -137,9 +137,11 @@ def main() -> None:
         rows = {}
         for name, number in CASES.items():
             rows |= suite.measure(options.blackstart, {name: number})
-        result["current"] = {"cases": rows}
+        result["current"] = {"revision": results.revision(), "cases": rows}
     if options.baseline:  # it waits for minutes, so its cases run side by side
-        result["baseline"] = {"cases": suite.measure(options.baseline, CASES)}
+        command = [options.baseline.absolute(), "--version"]
+        version = subprocess.check_output(command, text=True, timeout=60).split()[-1]
+        result["baseline"] = {"version": version, "cases": suite.measure(options.baseline, CASES)}
     results.keep(NAME, result, {f"{name}, seconds": [row["after_s"]] for name, row in rows.items()})
 
 

@@ -63,7 +63,7 @@ def verify(host: Any, program: Path) -> tuple[float, dict[str, str]]:
 def main() -> None:
     """Measure both executables in alternation, after one run of each that warms the caches."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("blackstart", type=Path, help="the executable to measure")
+    parser.add_argument("blackstart", type=Path, help="the executable of this checkout")
     parser.add_argument("baseline", type=Path, help="the executable of commit bbe1dbf7")
     parser.add_argument("cases", type=Path, help="the suite's directory `clients`")
     parser.add_argument("--rounds", type=int, default=5)

@@ -241,7 +241,7 @@ def releases(result: dict[str, Any]) -> Iterator[str]:
     yield f"(medians; rounds: {result['rounds']}). The drill is `{result['drill']}`, and the"
     yield f"inventory declares {result['services']} services. With any probe other than ping, the"
     yield "3 s of steady state cannot overlap the baselines.\n"
-    yield f"| | {result['earlier']} | now | ratio |"
+    yield f"| | {result['earlier']} | {result['current']} | ratio |"
     yield "|---|---|---|---|"
     for name, title in RELEASE_ROWS.items():
         earlier, current = (result["medians"][f"{side} {name}"] for side in ("earlier", "current"))
@@ -455,7 +455,8 @@ def cluster_cost(result: dict[str, Any]) -> Iterator[str]:
     yield "The host is a Debian 12 home server in a container, with PostgreSQL and Redis."
     yield "The benchmark takes an inventory, a host and the Python of the older release"
     yield f"(medians of {result['reads']} reads each, in alternation).\n"
-    yield "| one read | version 0.4.0, which detects no clusters | now | ratio |"
+    current = f"`{result['checkout']}`"
+    yield f"| one read | version 0.4.0, which detects no clusters | {current} | ratio |"
     yield "|---|---|---|---|"
     ratios = []
     for clock, title in {"wall": "elapsed", "host": "CPU time on the host"}.items():
@@ -471,7 +472,8 @@ def clients(result: dict[str, Any]) -> Iterator[str]:
     yield f"The host is a Debian 12 home server with {result['containers']} added Docker containers"
     yield "and one resolver, which gets at most five queries a second. The benchmark takes an"
     yield "inventory, a disposable host, an image, and the Python of the older release.\n"
-    yield "| one read (median) | version 0.5.0, which tests no clients | now | ratio |"
+    current = f"`{result['checkout']}`"
+    yield f"| one read (median) | version 0.5.0, which tests no clients | {current} | ratio |"
     yield "|---|---|---|---|"
     for count in result["networks"]:
         old, new = (
@@ -565,6 +567,7 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
 
     old, now, parts = result["earlier"], result["now"], result["parts"]
     revision = f"`{result['revision']}`"
+    current = f"`{result['checkout']}`"
     yield "`verify --before reboot:HOST` reads a Debian 12 home server in a container, with"
     yield f"{result['services']} running services. The host's kernel counts new processes and"
     yield "threads, and the CPU time of the whole host, less its idle use"
@@ -574,8 +577,8 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
     yield "| | processes | CPU time |"
     yield "|---|---|---|"
     yield f"| {revision}, which does not read the host's state | {cells(old['later'])} |"
-    yield f"| now | {cells(now['later'])} |"
-    yield f"| now, a host's first run, which reads its state twice | {cells(now['first'])} |"
+    yield f"| {current} | {cells(now['later'])} |"
+    yield f"| {current}, a host's first run, which reads its state twice | {cells(now['first'])} |"
     is_same = old["findings"] == now["findings"]
     yield f"\n{'The same' if is_same else 'Different'} checks fail in both revisions.\n"
     yield "| part | processes | CPU time |"
@@ -618,11 +621,11 @@ def after_reboot(result: dict[str, Any]) -> Iterator[str]:
     if current := result.get("current"):
         yield f"\n| version | {' | '.join(current['cases'])} |"
         yield "|---|---|---|---|"
-        for part, title in (("current", "now"), ("baseline", "previous release, all at once")):
+        for part, title in (("current", "`{revision}`"), ("baseline", "{version}, all at once")):
             if part in result:
                 rows = result[part]["cases"].values()
                 cells = (f"{row['after']} in {row['after_s']:.0f} s" for row in rows)
-                yield f"| {title} | {' | '.join(cells)} |"
+                yield f"| {title.format_map(result[part])} | {' | '.join(cells)} |"
         healthy, *broken = current["cases"].values()
         ratio = max(row["after_s"] for row in broken) / healthy["after_s"]
         is_right = healthy["after"] == "GO" and all(row["after"] == "NO-GO" for row in broken)
@@ -641,8 +644,9 @@ def containers(result: dict[str, Any]) -> Iterator[str]:
     old, new = (result["figures"][f"{name}, s"][1] for name in ("baseline", "current"))
     yield f"A Debian 12 home server has {result['containers']} added Docker containers, of which"
     yield f"{result['daemons']} run nginx or Redis and get a configuration test."
-    yield f"`verify --before reboot` takes {new:.1f} s, and {old:.1f} s in version 0.6.0, which"
-    yield f"tests no container (medians of {result['rounds']} runs each, in alternation)."
+    yield f"`verify --before reboot` takes {new:.1f} s at `{result['checkout']}`, and"
+    yield f"{old:.1f} s in version 0.6.0, which tests no container"
+    yield f"(medians of {result['rounds']} runs each, in alternation)."
     yield "The benchmark needs a suite of test hosts that is not part of this repository."
     yield goal("at most 1.15 times the baseline", new / old <= 1.15, f"{new / old:.2f} times")
 

@@ -128,7 +128,10 @@ def main() -> None:
             "earlier": Installation(options.earlier.absolute(), Path(earlier)),
             "current": Installation(options.current.absolute(), Path(current)),
         }
-        version = installations["earlier"].run("--version")[0][1].split()[-1]
+        versions = {
+            name: installation.run("--version")[0][1].split()[-1]
+            for name, installation in installations.items()
+        }
         for installation in installations.values():
             (installation.directory / "site.yaml").write_bytes(options.inventory.read_bytes())
             installation.run(*verify)
@@ -141,7 +144,7 @@ def main() -> None:
                     rounds[f"{name} {figure}"].append(seconds)
                     print(f"{name} {figure}: {seconds:.2f} s", flush=True)
     result = {
-        "earlier": version,
+        **versions,
         "drill": options.drill,
         "services": len(site.services),
         "rounds": options.rounds,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import platform
+import subprocess
 import timeit
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
@@ -35,6 +36,12 @@ def machine() -> dict[str, Any]:
     }
 
 
+def revision(directory: Path = Path(__file__).parent) -> str:
+    """Return the abbreviated commit that is checked out in a directory."""
+    git = ["git", "rev-parse", "--short=8", "HEAD"]
+    return subprocess.check_output(git, cwd=directory, text=True, timeout=60).strip()
+
+
 def spread(rounds: Sequence[float]) -> list[float]:
     """The median of some rounds between their quartiles, or between all where they are few."""
     low, high = min(rounds), max(rounds)
@@ -54,7 +61,8 @@ def keep(name: str, result: Mapping[str, Any], figures: Mapping[str, Sequence[fl
     """Store a result, and write the page. ``figures``: what is compared, each with its rounds."""
     file = page.RESULTS / f"{name}.json"
     on = machine()
-    kept = {"day": datetime.now(UTC).date().isoformat(), "machine": on, **result}
+    day = datetime.now(UTC).date().isoformat()
+    kept = {"day": day, "machine": on, "checkout": revision(), **result}
     kept["figures"] = {what: spread(rounds) for what, rounds in figures.items()}
     if file.exists():
         before = json.loads(file.read_text())

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-import subprocess
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
@@ -23,8 +22,7 @@ def main(
     options = parser.parse_args()
     if not options.command:
         parser.error("COMMAND is missing")
-    git = ["git", "rev-parse", "--short=8", "HEAD"]
-    revision = subprocess.check_output(git, cwd=options.directory, text=True, timeout=60).strip()
+    revision = results.revision(options.directory)
     source = (options.directory / "blackstart/__init__.py").read_text()
     (version,) = re.findall(r'__version__ = "(.+)"', source)
     run = {"revision": revision, "version": version, **measure(options.command, options.directory)}
