@@ -11,6 +11,7 @@ from typing import Any
 PAGE = Path(__file__).parents[1] / "docs/reference/speed.md"
 DETAILS_PAGE = Path(__file__).with_name("README.md")
 RESULTS = Path(__file__).parent / "results"
+ONE_HOST_LINK = "../docs/reference/speed.md#verify-and-a-drill-on-one-host-releases"
 ALIKE = 10
 """The percentage by which two runs may always differ, since a single round has no spread."""
 HEAD = """\
@@ -189,19 +190,21 @@ def analysis(result: dict[str, Any]) -> Iterator[str]:
 def overhead(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time that a drill adds to its outage."""
     yield "The overhead is the time that a drill takes before and after the outage, excluding the"
-    yield "hold time. The rack's machines are emulated. The figures include all reads of each"
-    yield "host's state: `host states` before the fault, and `judge` after it.\n"
-    yield "| site | drills | overhead | longest phases |"
-    yield "|---|---|---|---|"
+    yield f"hold time. [Performance]({ONE_HOST_LINK})"
+    yield "has it in seconds. The rack's machines are emulated. The phases include all reads of"
+    yield "each host's state: `host states` before the fault, and `judge` after it.\n"
+    yield "| site | drills | longest phases |"
+    yield "|---|---|---|"
     for name in ("rack", "one host"):
         of = result[name]
         longest = sorted(of["phases"].items(), key=lambda phase: -phase[1])[:3]
         phases = ", ".join(f"{phase} {took:.0f} s" for phase, took in longest if took >= 1)
-        yield f"| {dated(name, of)} | {of['drills']} | {median(of['rounds']):.0f} s | {phases} |"
+        yield f"| {dated(name, of)} | {of['drills']} | {phases} |"
     one = result["one host"]
-    yield f"\nOn the single host, the whole command adds {one['command_s']} s, including startup"
-    yield f"and the report. A minimal script using fabric and tenacity adds {one['by_hand_s']} s"
-    yield "in the same run, but has no guards, undo or evidence."
+    ratio = one["command_s"] / one["by_hand_s"]
+    yield "\nOn the single host, the whole command, including startup and the report, adds"
+    yield f"{ratio:.1f} times as much as a minimal script using fabric and tenacity in the same"
+    yield "run. That script has no guards, undo or evidence."
     host = median(one["rounds"])
     why = f"{host:.0f} s on a normal host. A drill must observe a steady state for 3 s"
     why += " before the fault; the rest is spent on guards and waiting for the next probe sample"
@@ -211,14 +214,16 @@ def overhead(result: dict[str, Any]) -> Iterator[str]:
 def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "`verify` says GO for these hosts, which run on the measuring computer. The last two"
-    yield "columns show the CPU time of two alternatives in the same run: `pytest checks` with one"
-    yield "test per target, and one `ssh HOST sh` per host, which runs no checks.\n"
-    yield "| hosts | CPU time | elapsed | memory | `pytest checks` | ssh |"
-    yield "|---" * 6 + "|"
-    row = "| {hosts} | {processor_s:.1f} s | {elapsed_s:.0f} s | {memory_mib:.0f} MiB "
-    row += "| {pytest_s:.1f} s | {ssh_s:.2f} s |"
+    yield f"columns show [its CPU time]({ONE_HOST_LINK})"
+    yield "relative to two alternatives in the same run: `pytest checks` with one test per target,"
+    yield "and one `ssh HOST sh` per host, which runs no checks.\n"
+    yield "| hosts | elapsed | memory | relative to `pytest checks` | relative to ssh |"
+    yield "|---" * 5 + "|"
     sites = result["sites"].values()
-    yield from map(row.format_map, sites)
+    for site in sites:
+        row = "| {hosts} | {elapsed_s:.0f} s | {memory_mib:.0f} MiB ".format_map(site)
+        cpu_s = site["processor_s"]
+        yield f"{row}| {cpu_s / site['pytest_s']:.2f} | {cpu_s / site['ssh_s']:.0f} |"
     used_s = max(site["processor_s"] for site in sites)
     yield goal("at most 3 s of CPU time", used_s <= result["goal_s"], f"{used_s} s")
     for site in sites:
@@ -319,7 +324,8 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
     yield f"An sshd on loopback serves the demo disk; {result['emulator']}. The table shows the"
     yield "median time until login works and systemd has started all units"
     yield f"(rounds: {result['rounds']})."
-    yield "The larger disk has the same file system, followed by empty space.\n"
+    yield "The larger disk has the same file system, followed by empty space."
+    yield "[Performance](../docs/reference/speed.md#booting-a-twin-twin) has the whole command.\n"
     yield "| | seconds | relative to the baseline | MiB read | blackstart's CPU time, s |"
     yield "|---|---|---|---|---|"
     for name, title in TWIN_ROWS.items():
@@ -336,15 +342,6 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
         yield goal(
             f"{what}, at most {most} (measured: {figure:.4g})", figure <= most, "see the table"
         )
-    yield from twin_command(result["command"], 2 * floor["seconds"])
-
-
-def twin_summary(result: dict[str, Any]) -> Iterator[str]:
-    """Describe the time to a twin's verdict, without its stages."""
-    seconds, floor_s = result["command"]["seconds"], 2 * result["rows"]["floor"]["seconds"]
-    details = "../../benchmarks/README.md#the-whole-command"
-    yield f"`verify --twin` [takes {seconds:.0f} s]({details}) for"
-    yield f"the demo host, and two local boots take {floor_s:.0f} s ({result['emulator']})."
 
 
 TWIN_STAGES = {
@@ -357,12 +354,14 @@ TWIN_STAGES = {
 }
 
 
-def twin_command(command: dict[str, float], floor_s: float) -> Iterator[str]:
+def twin_command(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time to a verdict, and where it goes."""
+    command, floor_s = result["command"], 2 * result["rows"]["floor"]["seconds"]
     seconds, holds_s = command["seconds"], command["holds_s"]
-    yield "\n### The whole command\n"
     yield f"`verify --twin` takes {seconds:.0f} s to say GO for the running demo host, including"
-    yield f"{holds_s} s of hold times. The floor, two local boots, is {floor_s:.0f} s.\n"
+    yield f"{holds_s} s of hold times ({result['emulator']}; medians; rounds: {result['rounds']})."
+    yield "[Component benchmarks](../../benchmarks/README.md#booting-a-twin-twin) compare a twin's"
+    yield "boot with that of a local file.\n"
     yield "| stage | seconds |"
     yield "|---|---|"
     for name, title in TWIN_STAGES.items():
@@ -656,7 +655,7 @@ COMMANDS: Sections = {
     "releases": ("`verify` and a drill on one host", releases),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
-    "twin": ("Booting a twin", twin_summary),
+    "twin": ("Booting a twin", twin_command),
     "races": ("Finding boot races", races),
 }
 COMPONENTS: Sections = {
@@ -708,10 +707,10 @@ def spread(figure: list[float]) -> str:
 
 def print_remarks(name: str, result: dict[str, Any]) -> None:
     """Print a benchmark's goals, its profile, and the figures that have changed."""
-    sections = COMMANDS | COMPONENTS
-    if name in sections:
-        _, section = sections[name]
-        print(*(line for line in section(result) if isinstance(line, Remark)), sep="\n")
+    for sections in (COMPONENTS, COMMANDS):
+        if name in sections:
+            _, section = sections[name]
+            print(*(line for line in section(result) if isinstance(line, Remark)), sep="\n")
     for line in changed_figures(result):
         print(line)
 
