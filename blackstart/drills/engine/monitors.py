@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from datetime import UTC, datetime
+from math import inf
 
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.silences import AlertSilencer
@@ -13,6 +14,7 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
 from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
@@ -132,11 +134,13 @@ class DrillMonitoringReader:
             previous=[*self._reads],
         )
         self._reads.extend(snapshots)
-        while True:
+
+        def poll_is_alerting_known() -> bool | None:
             _, due_at = judge_alerting([*self._reads], self.downtime, outage)
-            if results.verdict is Verdict.FAIL or clock.wall() >= min(due_at, outage.deadline):
-                break
-            clock.sleep(1.0)
+            return clock.wall() >= min(due_at, outage.deadline) or None
+
+        if results.verdict is not Verdict.FAIL:
+            wait_for(clock, poll_is_alerting_known, bound_s=inf)
         self._polling.close()
         if results.verdict is Verdict.FAIL:
             self.silences.end()

@@ -10,10 +10,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
+from math import inf
 
 from blackstart.drills.engine.pod_probes import with_probed_times
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.time import wait_for
 from blackstart.model.network.address_map import MachineAddressIndex
 from blackstart.model.outages.samples import (
     ProbeSeries,
@@ -134,11 +136,13 @@ class DnsOutageTimer:
         """Return the addresses that do not respond by their deadlines."""
         clock = self.site.clock
         earliest = clock.monotonic() + GRACE_S
-        while True:
+
+        def poll_silent() -> list[str] | None:
             silent = [address for address in deadlines if runner.held(address) is None]
-            if all(clock.monotonic() >= max(deadlines[address], earliest) for address in silent):
-                return silent
-            clock.sleep(0.1)
+            last_at = max((max(deadlines[address], earliest) for address in silent), default=-inf)
+            return silent if clock.monotonic() >= last_at else None
+
+        return wait_for(clock, poll_silent, bound_s=inf, poll_s=0.1) or []
 
     def wait(
         self, records: Mapping[str, HostStatesAroundFault], deadlines: Mapping[str, float]

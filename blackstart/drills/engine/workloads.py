@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
+from math import inf
 
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.reminder import MessageThrottle
@@ -22,6 +23,7 @@ from blackstart.drills.workloads.definitions import Workload
 from blackstart.drills.workloads.judge import FaultWindow
 from blackstart.drills.workloads.running import POLL_S, RunningWorkload
 from blackstart.drivers.base import Clock, SiteDrivers
+from blackstart.drivers.time import wait_for
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Refusal
 from blackstart.linux.canaries import CANARY_PREFIX
@@ -140,10 +142,15 @@ class DrillWorkloads:
         self, goal: str, is_pending: Callable[[RunningWorkload], bool], deadline: float
     ) -> None:
         remind = MessageThrottle(self._clock, partial(self._note, kind=ProgressMessageKind.WAITING))
-        while pending := [running.name for running in self._running if is_pending(running)]:
-            left = format_time_left(deadline - self._clock.monotonic())
-            remind(f"still waiting for {', '.join(pending)} {goal} ({left})")
-            self._site.clock.sleep(POLL_S)
+
+        def poll_is_done() -> bool | None:
+            pending = [running.name for running in self._running if is_pending(running)]
+            if pending:
+                left = format_time_left(deadline - self._clock.monotonic())
+                remind(f"still waiting for {', '.join(pending)} {goal} ({left})")
+            return not pending or None
+
+        wait_for(self._site.clock, poll_is_done, bound_s=inf, poll_s=POLL_S)
 
     def abandon(self) -> None:
         """Leave the canaries' directories to ``recover``, because the user is forcing an exit."""

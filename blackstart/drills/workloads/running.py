@@ -6,6 +6,7 @@ import inspect
 import threading
 import uuid
 from collections.abc import Sequence
+from math import inf
 
 from blackstart.drills.workloads.calls import CallLoop
 from blackstart.drills.workloads.definitions import CallSchedule, Workload, WriteWorkload
@@ -19,6 +20,7 @@ from blackstart.drills.workloads.judge import (
     outage_bounds,
 )
 from blackstart.drivers.base import Clock
+from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results import workloads as results
@@ -104,23 +106,37 @@ class RunningWorkload:
         loop = self.loop
         loop.update()
         earlier_failures = loop.failed - sum(not sample.ok for sample in loop.samples[-ATTEMPTS:])
-        while sum(sample.ok for sample in loop.samples[-ATTEMPTS:]) < ATTEMPTS:
-            if loop.failed >= max(earlier_failures, 0) + ATTEMPTS:
-                return loop.last_error
-            clock.sleep(POLL_S)
+
+        def poll_problem() -> str | None:
             loop.update()
-        if not isinstance(self._workload, WriteWorkload):
-            return ""
+            if sum(sample.ok for sample in loop.samples[-ATTEMPTS:]) >= ATTEMPTS:
+                return ""
+            if loop.failed >= max(earlier_failures, 0) + ATTEMPTS:
+                return loop.last_error or "its calls fail"
+            return None
+
+        problem = wait_for(clock, poll_problem, bound_s=inf, poll_s=POLL_S) or ""
+        if problem or not isinstance(self._workload, WriteWorkload):
+            return problem
+        return self._wait_for_first_read(self._workload, clock)
+
+    def _wait_for_first_read(self, workload: WriteWorkload, clock: Clock) -> str:
         key = self.acknowledged[0].key
-        read = self.read = RepeatedRead(self._workload, [key], self._clock)
+        read = self.read = RepeatedRead(workload, [key], self._clock)
         deadline = clock.monotonic() + FIRST_READ_S
-        while read.missing != frozenset():
+
+        def poll_problem() -> str | None:
+            read.loop.update()
+            if read.missing == frozenset():
+                return ""
             if read.loop.failed >= ATTEMPTS:
                 return f"the read failed: {read.loop.last_error}"
             if read.missing and clock.monotonic() > deadline:
                 return f"read() does not return the key {key!r}, which write() has accepted"
-            clock.sleep(POLL_S)
-            read.loop.update()
+            return None
+
+        if problem := wait_for(clock, poll_problem, bound_s=inf, poll_s=POLL_S):
+            return problem
         read.loop.stop()
         self.read = None
         return ""
