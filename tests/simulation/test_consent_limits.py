@@ -309,7 +309,7 @@ def plan_drill(case: Case, may_break: dict[str, Any], first: Any = None) -> tupl
     site = replace(site, runner=runner, lists_services=True)
     options = DrillOptions("test", 300.0, "lab", NOWHERE / "one", NOWHERE, NOWHERE, named=True)
     faults = [adapt_to_target(fault, site) for fault in (first, case.fault) if fault]
-    _, plans = DrillPreflight(site, options, faults, None, None, None)._plan_faults(site)
+    _, plans = DrillPreflight(site, options, faults, None, None, None, None)._plan_faults(site)
     request = SafetyGuardContext(site, options, plans[-1], None, is_follow_up=first is not None)
     return answer("consent", request).refusal or "", plans[-1]
 

@@ -406,12 +406,14 @@ class Drill:
             site, self._started = with_progress_marks(self.site, own), True
             forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
+            lease = stack.enter_context(closing(SiteLease(self.site, self.options, log)))
             admission = DrillPreflight(
                 site,
                 self.options,
                 faults,
                 log,
-                stack.enter_context(closing(SiteLease(self.site, self.options, log))),
+                lease,
+                own,
                 DrillWorkloads(site, self.options, log, clock, [*self._workloads.values()]),
                 forecaster,
                 self._suites,
@@ -426,9 +428,9 @@ class Drill:
                 self.blocks.reraise_swallowed_error()
                 self._require_targets(block, self._invariants, faults[0])
                 return
-            admitted = admission.admit(own)
-            plan, self._before = admitted.plan, admitted.before
-            run = self._run = DrillExecutor(site, self.options, own, admitted, log)
+            admitted = admission.admit()
+            plan, self._before = admitted.drill.plan, admitted.drill.before
+            run = self._run = DrillExecutor(admitted, lease, forecaster)
             self._runner = site.runner
             stack.callback(run.end)
             stopped: BaseException | None = None

@@ -57,7 +57,8 @@ class FollowUpFaultInjector:
     _ineffective: dict[str, str] = field(default_factory=dict)
     _not_healed: dict[str, str] = field(default_factory=dict)
 
-    def __post_init__(self) -> None:
+    def validate(self) -> None:
+        """Raise ``UsageError`` if a fault cannot follow another one."""
         for fault, plan in self.planned:
             needs_undo = bool(plan.undo) and plan.fault != RENEWAL
             if plan.reversibility is not FaultReversibility.SELF_HEALING or needs_undo:
@@ -65,11 +66,6 @@ class FollowUpFaultInjector:
                     f"{fault.name} cannot be a follow-up fault (one injected after the "
                     "first): a follow-up fault must need no undo"
                 )
-
-    @property
-    def blast_radius(self) -> tuple[str, ...]:
-        """Everything that the follow-up faults are expected to take down."""
-        return tuple(name for _, plan in self.planned for name in plan.blast_radius)
 
     @property
     def rebooted_nodes(self) -> frozenset[str]:

@@ -179,10 +179,7 @@ class DrillHostStates:
     def _update_window(self, name: str) -> None:
         offset = self._offsets.get(name)
         if self._fault is not None and offset is not None:
-            states = {
-                host: record.before for host, record in self._records.items() if record.before
-            }
-            window = self._fault.window(name, offset, self.site.inventory, states)
+            window = self._fault.window(name, offset, self.site.inventory, self.baselines)
             self._records[name] = replace(self._records[name], fault=window)
 
     def read_during_hold(self, targets: Collection[str]) -> None:
@@ -315,6 +312,11 @@ class DrillHostStates:
     def records(self) -> Mapping[str, HostStatesAroundFault]:
         """Return what was recorded; nothing on a simulated site, which has no host to read."""
         return self._records
+
+    @property
+    def baselines(self) -> dict[str, HostState]:
+        """Return the state before the fault of each host that could be read."""
+        return {name: record.before for name, record in self._records.items() if record.before}
 
     def _each(self, reads: Mapping[str, Callable[[], T]]) -> dict[str, T | DriverError]:
         batches = -(-len(reads) // AT_ONCE)

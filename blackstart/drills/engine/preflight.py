@@ -13,14 +13,13 @@ from blackstart.drills.engine.automounts import AutomountProbeSuspender, wait_un
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.clock import Condition, DrillAborted, InterruptibleClock
-from blackstart.drills.engine.follow_ups import FollowUpFaultInjector
+from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.forecasting import (
     RecoveryForecaster,
     begin_forecast,
     describe_drill_for_forecast,
     record_forecast,
 )
-from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
 from blackstart.drills.engine.last_reads import (
     CachedFactsSource,
@@ -28,9 +27,11 @@ from blackstart.drills.engine.last_reads import (
     PreviousDrillFactsCache,
 )
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.measurements.base import Measurement, close_all
+from blackstart.drills.engine.measurements.registry import create_measurements
 from blackstart.drills.engine.monitors import DrillMonitoringReader, monitors_of
 from blackstart.drills.engine.site_lease import SiteLease
-from blackstart.drills.engine.steady_state import RecoveryWaiter
+from blackstart.drills.engine.steady_state import STEADY_S, RecoveryWaiter
 from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
 from blackstart.drills.engine.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.undeclared import (
@@ -63,7 +64,6 @@ from blackstart.model.hypervisors.restore_points import (
     backup_damage,
     restorable_backups,
 )
-from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import DRILL_FORMAT, Verdict
@@ -160,10 +160,6 @@ def _newest_guest_backups(
             )
 
 
-STEADY_S = 2.95
-"""Seconds of successful samples that count as a steady state before the fault. It is just under 3,
-so that a slightly late first sample at 1 Hz does not require a fifth.
-"""
 STEADY_BOUND_S = paced(60.0)
 ENDINGS = {
     FaultReversibility.REVERSIBLE: "the drill reverts it",
@@ -177,60 +173,14 @@ STAND_INS = {
 }
 
 
-@dataclass(slots=True)
-class ProbeRecording:
-    """The running probes of a drill and, once stopped, their samples."""
-
-    session: ProbeRunnerProtocol
-    log: DrillLogWriter
-    stopped: bool = False
-    series: tuple[ProbeSeries, ...] = ()
-    started: bool = False
-
-    def start_if_only_pings(self) -> None:
-        """Start pings before the baselines are read, so that the steady state needs no extra time.
-
-        Any other probe must wait: its requests would count as a service's normal activity.
-        """
-        if isinstance(self.session, ProbeRunner) and self.session.only_pings:
-            self.start()
-
-    def start(self) -> None:
-        """Start the probes. If they run already, keep only the samples for the steady state."""
-        if not self.started:
-            self.started = True
-            self.session.start()
-        elif isinstance(self.session, ProbeRunner):
-            self.session.keep_last(STEADY_S)
-
-    def stop(self) -> None:
-        """Stop the probes and save their samples. Later calls do nothing."""
-        if self.stopped or not self.started:
-            return
-        self.stopped, self.series = True, self.session.stop()
-        self.save()
-
-    def save(self, others: Sequence[ProbeSeries] = ()) -> None:
-        """Save the probes' samples, followed by these others."""
-        text = ",\n".join(item.model_dump_json() for item in (*self.series, *others))
-        self.log.save("samples.json", f"[{text}]")
-
-
 @dataclass(frozen=True, slots=True)
 class ApprovedDrillContext:
-    """Everything needed to run a drill that passed its guards; ``then`` are follow-up faults."""
+    """A drill that passed its guards, with the measurements that the executor calls itself."""
 
-    fault: Fault
-    plan: FaultPlan
-    then: FollowUpFaultInjector
-    before: SiteFacts
-    watch: ProbeRecording
-    states: DrillHostStates
-    lease: SiteLease
+    drill: DrillContext
+    measurements: list[Measurement]
     workloads: DrillWorkloads
-    forecaster: RecoveryForecaster | None = None
     suites: DrillTestSuiteRunner | None = None
-    hold_s: float = 0.0
     monitors: DrillMonitoringReader | None = None
 
 
@@ -315,6 +265,7 @@ class DrillPreflight:
     faults: Sequence[Fault]
     log: DrillLogWriter
     lease: SiteLease
+    clock: InterruptibleClock
     workloads: DrillWorkloads
     forecaster: RecoveryForecaster | None = None
     suites: Sequence[PytestSuite] = ()
@@ -328,85 +279,96 @@ class DrillPreflight:
         Raises ``Refusal`` if a guard refuses.
         """
         with self._journalling_refusal():
-            _, plans, before = self._plan_and_run_guards()
-            monitors_of(self.site, self.log, plans, before)
-            self._begin_forecast(plans[0], before)()
+            drill = self._plan_and_run_guards()
+            monitors_of(self.site, self.log, drill.plans, drill.before)
+            for measurement in create_measurements(drill):
+                measurement.describe()
+            self._begin_forecast(drill)()
             for suite in self.suites:
                 text = f"the testinfra suite {suite.name} must pass before and after the fault"
                 self.log.note(
                     ProgressMessage(f"{text}; a plan does not run it", ProgressMessageKind.NOTICE)
                 )
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
-        return plans[0], before
+        return drill.plan, drill.before
 
-    def admit(self, clock: InterruptibleClock) -> ApprovedDrillContext:
-        """Run the guards, start the probes and wait for a steady state.
+    def admit(self) -> ApprovedDrillContext:
+        """Run the guards, wait for a steady state, and start the probes and the measurements.
 
-        Raises ``Refusal`` before anything is changed.
+        Raises ``Refusal`` before any fault is injected.
         """
         with self._journalling_refusal():
-            tuned, (plan, *plans), before = self._plan_and_run_guards()
-            monitors = monitors_of(self.site, self.log, (plan, *plans), before)
-            others = self.faults[1:]
-            then = FollowUpFaultInjector(
-                self.site, self.log, tuple(zip(others, plans, strict=True))
-            )
-            end_forecast = self._begin_forecast(plan, before)
-            states = DrillHostStates(self.site, self.log, self.terms.known_failures())
-            conditions = stop_conditions(self.site, self.terms, self.log, self.lease)
-            watch = ProbeRecording(self.site.probes(), self.log)
+            drill = self._plan_and_run_guards()
+            drill.follow_ups.validate()
+            monitors = monitors_of(self.site, self.log, drill.plans, drill.before)
+            suites = DrillTestSuiteRunner(self.site, self.log, self.clock, self.suites, self.faults)
+            measurements = create_measurements(drill)
             try:
-                watch.start_if_only_pings()
-                self.workloads.start_canaries()
-                states.read_baselines(self.previous)
-                baselines = {name: record.before for name, record in states.records.items()}
-                before = with_undeclared_containers(self.site.inventory, before, baselines)
-                if before.undeclared_containers:
-                    self.log.save_facts("facts-before.json", before)
-                self.check_baselines(states.records)
-                suites = DrillTestSuiteRunner(self.site, self.log, clock, self.suites, self.faults)
-                with clock.watching_abort_conditions(*conditions):
-                    suites.require_steady_state()
-                    wait_until_idle(self.site, plan, self.log.note)
-                AutomountProbeSuspender(watch.session, plan).suspend()
-                watch.start()
-                with clock.watching_abort_conditions(*conditions):
-                    self.wait_for_steady_baseline(watch.session)
-                    end_forecast()
-                    if monitors is not None:
-                        held_s = max(tuned.hold_s, self.holds.certain_s) + plan.planned_downtime_s
-                        monitors.start(states.records, held_s + self.terms.budget_s)
-                    self.lease.confirm()
-                    clock.raise_if_aborted()
+                self._prepare(drill, measurements, monitors, suites)
             except BaseException:
-                # a write error must not replace the error being raised
+                # A write error must not replace the error being raised.
                 self.log.rolling_back = True
+                drill.probes.stop()
                 self.workloads.close()
-                watch.stop()
                 if monitors is not None:
                     monitors.close()
+                close_all(measurements)
                 raise
-        return ApprovedDrillContext(
-            tuned.fault,
-            plan,
-            then,
-            before,
-            watch,
-            states,
-            self.lease,
-            self.workloads,
-            self.forecaster,
-            suites,
-            tuned.hold_s,
-            monitors,
-        )
+        return ApprovedDrillContext(drill, measurements, self.workloads, suites, monitors)
 
-    def _begin_forecast(self, plan: FaultPlan, before: SiteFacts) -> Callable[[], None]:
+    def _prepare(
+        self,
+        drill: DrillContext,
+        measurements: Sequence[Measurement],
+        monitors: DrillMonitoringReader | None,
+        suites: DrillTestSuiteRunner,
+    ) -> None:
+        for measurement in measurements:
+            measurement.describe()
+        end_forecast = self._begin_forecast(drill)
+        drill.probes.start_if_only_pings()
+        self.workloads.start_canaries()
+        for measurement in measurements:
+            measurement.before_baselines()
+        self._read_baselines(drill)
+        conditions = stop_conditions(self.site, self.terms, self.log, self.lease)
+        with self.clock.watching_abort_conditions(*conditions):
+            suites.require_steady_state()
+            for measurement in measurements:
+                measurement.after_baselines()
+            wait_until_idle(self.site, drill.plan, self.log.note)
+            AutomountProbeSuspender(drill.probes.session, drill.plan).suspend()
+            drill.probes.start()
+            with self.log.phase("baseline", "steady state before the fault"):
+                self.workloads.start_and_require_steady_state()
+                for measurement in measurements:
+                    measurement.require_steady_state()
+                self.wait_for_steady_baseline(drill.probes.session)
+            end_forecast()
+            if monitors is not None:
+                held_s = (
+                    max(drill.min_duration_s, self.holds.certain_s) + drill.plan.planned_downtime_s
+                )
+                monitors.start(drill.hosts.records, held_s + self.terms.budget_s)
+            for measurement in measurements:
+                measurement.start()
+            self.lease.confirm()
+            self.clock.raise_if_aborted()
+
+    def _read_baselines(self, drill: DrillContext) -> None:
+        drill.hosts.read_baselines(self.previous)
+        baselines = drill.hosts.baselines
+        drill.before = with_undeclared_containers(self.site.inventory, drill.before, baselines)
+        if drill.before.undeclared_containers:
+            self.log.save_facts("facts-before.json", drill.before)
+        self.check_baselines(drill.hosts.records)
+
+    def _begin_forecast(self, drill: DrillContext) -> Callable[[], None]:
         """Start the forecast, and return a function that finishes it and writes it down."""
         if self.forecaster is None:
             return lambda: None
-        occasion = describe_drill_for_forecast(self.terms, self.faults, plan)
-        finish = begin_forecast(self.forecaster, self.terms, occasion, before)
+        operation = describe_drill_for_forecast(self.terms, self.faults, drill.plan)
+        finish = begin_forecast(self.forecaster, self.terms, operation, drill.before)
         return lambda: record_forecast(self.log, finish)
 
     @contextmanager
@@ -428,11 +390,8 @@ class DrillPreflight:
         entry = begin_entry(site.inventory, site.kind, self.terms, self.faults[0].name, targets)
         self.log.write("drill.begin", **entry)
 
-    def _plan_and_run_guards(self) -> tuple[ParameterizedFault, tuple[FaultPlan, ...], SiteFacts]:
-        """Plan each fault, run the guards, and return the first fault, the plans and the facts.
-
-        Raises ``Refusal`` before anything is changed.
-        """
+    def _plan_and_run_guards(self) -> DrillContext:
+        """Plan each fault, and run the guards. Raises ``Refusal`` before anything is changed."""
         asked = ", ".join(f"{fault.name} {fault.target}" for fault in self.faults)
         with self.log.phase("guard", asked):
             self.lease.acquire()
@@ -466,7 +425,18 @@ class DrillPreflight:
                 before = with_ipv6_records_before(self.site, before)
                 before = with_maas_names(self.site, before)
                 self.log.save_facts("facts-before.json", before)
-        return tuned, plans, before
+        return DrillContext(
+            self.site,
+            self.terms,
+            self.log,
+            self.clock,
+            faults=(tuned.fault, *self.faults[1:]),
+            plans=plans,
+            before=before,
+            min_duration_s=tuned.hold_s,
+            workloads=self.workloads.declared,
+            suites=self.suites,
+        )
 
     def _warn_of_blockers(self, plans: Sequence[FaultPlan]) -> None:
         """Show the open blockers, and ask before the guards run, so that their facts are fresh."""
@@ -630,17 +600,13 @@ class DrillPreflight:
             self.log.note(f"rescue: {command}")
 
     def wait_for_steady_baseline(self, probes: ProbeRunnerProtocol) -> None:
-        """Wait until all probes and workloads succeed steadily, or raise ``Refusal``."""
-        with self.log.phase("baseline", "steady state before the fault"):
-            self.workloads.start_and_require_steady_state()
-            wait = RecoveryWaiter(self.site, probes, STEADY_S, self.log.note)
-            if isinstance(probes, ProbeRunner):
-                wait.run(STEADY_S)  # every probe has sent its first request by then
-                if errors := probes.local_errors():
-                    raise Refusal([f"steady-state: {it}" for it in errors])
-            seen = wait.run(STEADY_BOUND_S)
-            if seen.missing or not probes.subjects():
-                unsteady = ", ".join(seen.missing) or "the inventory declares nothing to probe"
-                raise Refusal(
-                    [f"steady-state: not responding reliably before the fault: {unsteady}"]
-                )
+        """Wait until all probes succeed steadily, or raise ``Refusal``."""
+        waiter = RecoveryWaiter(self.site, probes, STEADY_S, self.log.note)
+        if isinstance(probes, ProbeRunner):
+            waiter.run(STEADY_S)  # every probe has sent its first request by then
+            if errors := probes.local_errors():
+                raise Refusal([f"steady-state: {error}" for error in errors])
+        missing = waiter.run(STEADY_BOUND_S).missing
+        if missing or not probes.subjects():
+            unsteady = ", ".join(missing) or "the inventory declares nothing to probe"
+            raise Refusal([f"steady-state: not responding reliably before the fault: {unsteady}"])

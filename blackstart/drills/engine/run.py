@@ -9,19 +9,19 @@ rollback. The undo is sent before any error is written or displayed.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
 from blackstart.drills.engine.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.clock import (
     Condition,
     DrillAborted,
-    InterruptibleClock,
     NeverDownAbortCondition,
     SingleRetryClock,
 )
 from blackstart.drills.engine.consoles import ConsoleRecorder
+from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.dhcp_servers import (
     DhcpServerReporter,
@@ -29,11 +29,11 @@ from blackstart.drills.engine.dhcp_servers import (
 )
 from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
-from blackstart.drills.engine.forecasting import score_forecast
+from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forecast
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
-from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.measurements.base import Recovery, close_all
 from blackstart.drills.engine.memory_watch import MemorySampler
 from blackstart.drills.engine.pod_probes import PodOutageTimer
 from blackstart.drills.engine.preflight import (
@@ -51,6 +51,7 @@ from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import is_failure, judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.settling import POLLERS, SettleWaiter
+from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import (
     compared_guests,
@@ -80,9 +81,8 @@ from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.drills.invariants.dhcp_offers_work import judge_offers
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drills.workloads.judge import FaultWindow
-from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages import service_outages
@@ -109,55 +109,46 @@ class DrillExecutor:
 
     def __init__(
         self,
-        site: SiteDrivers,
-        terms: DrillOptions,
-        clock: InterruptibleClock,
         admitted: ApprovedDrillContext,
-        log: DrillLogWriter,
+        lease: SiteLease,
+        forecaster: RecoveryForecaster | None,
     ) -> None:
+        drill = self._drill = admitted.drill
+        site, log, clock = drill.site, drill.log, drill.clock
+        self._measurements = admitted.measurements
         self._clock = clock
-        self._failover = admitted.states.watch_failover(admitted.plan, admitted.watch.session)
+        self._failover = drill.hosts.watch_failover(drill.plan, drill.probes.session)
         inventory = with_floating_addresses(site.inventory, self._failover.clusters)
         self._site = replace(site, inventory=inventory)
-        self._terms = terms
-        self._fault, self._plan = admitted.fault, admitted.plan
-        self._leases = DhcpLeaseObserver(site, admitted.plan)
-        self._follow_ups = admitted.then
-        self._before, self._watch = admitted.before, admitted.watch
-        self._automounts = AutomountProbeSuspender(admitted.watch.session, admitted.plan)
-        self._states, self._suites = admitted.states, admitted.suites
+        self._terms = drill.options
+        self._fault, self._plan = drill.faults[0], drill.plan
+        self._leases = DhcpLeaseObserver(site, drill.plan)
+        self._follow_ups = drill.follow_ups
+        self._before, self._watch = drill.before, drill.probes
+        self._automounts = AutomountProbeSuspender(drill.probes.session, drill.plan)
+        self._states = drill.hosts
+        self._suites = admitted.suites
         self._monitors = admitted.monitors
         self._workloads = admitted.workloads
         self._workload_judgements: list[Judgement] = []
         self._services_back_s = 0.0
-        self._forecaster = admitted.forecaster
+        self._forecaster = forecaster
         self._log = log
-        self._site_lease = admitted.lease
-        self._halted, self._recorded = stop_conditions(site, terms, log, admitted.lease)
-        self._hold_s = admitted.hold_s
-        self._began_at = 0.0
+        self._site_lease = lease
+        self._halted, self._recorded = stop_conditions(site, drill.options, log, lease)
         self._active_at = 0.0
-        self._limit = FaultDurationLimit(site, admitted.plan, clock.inner)
-        self._began_wall = 0.0
-        self._reverted_at = 0.0
-        self._ended_at = 0.0
-        self._fault_duration_s: float | None = None
-        self._off_s = admitted.plan.planned_downtime_s
+        self._limit = FaultDurationLimit(site, drill.plan, clock.inner)
+        self._is_downtime_known = False
+        self._off_s = drill.plan.planned_downtime_s
         self._planned = False
         self._injecting = False
         self._must_judge_side_effects = False
         self._errors: list[BaseException] = []
-        self._missing: tuple[str, ...] = ()
-        self._stopped_guests: tuple[str, ...] = ()
         self._fault_context = ExitStack()
         self._consoles = ConsoleRecorder(site, log, clock.inner)
-        self._memory = MemorySampler(site, admitted.plan, log)
-        records = admitted.states.records.items()
-        baselines = {name: record.before for name, record in records if record.before}
-        self._pods, self._resolvers = (
-            PodOutageTimer(site, baselines),
-            DnsOutageTimer(site, baselines),
-        )
+        self._memory = MemorySampler(site, drill.plan, log)
+        self._pods = PodOutageTimer(site, drill.hosts.baselines)
+        self._resolvers = DnsOutageTimer(site, drill.hosts.baselines)
 
     # -- the fault ------------------------------------------------------------------
 
@@ -174,14 +165,18 @@ class DrillExecutor:
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
             after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
             self._consoles.start_recording((*plan.nodes_down, *after))
-            self._began_at = self._clock.monotonic()
-            self._began_wall = self._clock.wall()
+            for measurement in self._measurements:
+                measurement.on_injecting()
+            self._drill.began_at = self._clock.monotonic()
+            self._drill.began_wall = self._clock.wall()
             self._log.write("fault.injecting", **named)
             self._injecting = True
             suspend_restart_policies(self._site, plan)
             fault.inject(self._site, plan)
             self._log.write("fault.injected", **named)
             self._automounts.mark_down()
+            for measurement in self._measurements:
+                measurement.on_injected()
             proof = fault.prove_active(self._site, plan)
             self._active_at = self._clock.monotonic()
             self._site_lease.renew_soon(plan.nodes_down)
@@ -212,6 +207,8 @@ class DrillExecutor:
                 self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
             if proof.holds:
                 self._leases.read_leases()
+                for measurement in self._measurements:
+                    measurement.on_fault_active()
 
         then = ", ".join(f"{fault.name} {fault.target}" for fault, _ in self._follow_ups.planned)
         if proof.holds and then:
@@ -245,6 +242,7 @@ class DrillExecutor:
     def _abort_conditions(self, plan: FaultPlan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
         conditions = [self._halted, self._recorded, self._consoles.abort_if_boot_stuck]
+        conditions += (measurement.abort_reason for measurement in self._measurements)
         conditions.append(self._limit.abort_if_exceeded)
         # A cold start takes everything down on purpose, with the consent of every machine.
         spared = {} if kind_of(plan.fault).takes_all_down else self._site.inventory.never_down
@@ -269,7 +267,7 @@ class DrillExecutor:
     def hold_for_duration(self) -> None:
         """Keep an effective fault active for the rest of its duration. Raises ``DrillAborted``."""
         self._limit.stop()
-        left_s = self._active_at + self._hold_s - self._clock.monotonic()
+        left_s = self._active_at + self._drill.min_duration_s - self._clock.monotonic()
         if left_s > 0 and not self._log.verdicts:
             with self._log.phase("hold", f"{left_s:.0f} s"):
                 self._clock.sleep(left_s)
@@ -286,6 +284,8 @@ class DrillExecutor:
         if isinstance(self._fault, SelfHealingFault):
             self._judge_healing(self._fault)
         self._leases.read_guests()
+        for measurement in self._measurements:
+            measurement.on_hold_end()
         proof = self._check_still_active(self._plan)
         if proof is None:
             return
@@ -373,8 +373,9 @@ class DrillExecutor:
                 self._must_judge_side_effects = False
                 self._judge_side_effects_of_stop(rollback)
             wrong = rollback.send(plan, self._fault) if self._injecting else ""
-            if self._fault_duration_s is None:
-                self._fault_duration_s = held_s
+            if not self._is_downtime_known:
+                self._is_downtime_known = True
+                self._drill.downtime_s = held_s
                 log.write("fault.held", withheld_s=round(held_s, 3))
             self._report_errors()
             # Restart stuck boots only now, when what they were missing may be back.
@@ -387,7 +388,7 @@ class DrillExecutor:
                         proof = rollback.confirm_and_close(plan, self._fault, wrong)
         self._fault_context.close()
         self._planned = False
-        self._reverted_at = self._clock.monotonic()
+        self._drill.reverted_at = self._clock.monotonic()
         if not proof.holds:
             reason = (
                 "the revert could not be confirmed, so the fault stays open in the drill "
@@ -417,11 +418,16 @@ class DrillExecutor:
         It is registered as an abort condition only so that it is polled; it never aborts.
         """
         self._consoles.power_cycle_stuck_machines()
+        for measurement in self._measurements:
+            try:
+                measurement.during_revert()
+            except Exception as error:  # even a bug must not stop the revert
+                self._log.record_lost_output(error)
 
     def _deliberate_downtime_s(self, plan: FaultPlan) -> float:
         """Return the seconds of deliberate downtime, which budgets do not count."""
         if plan.reversibility is FaultReversibility.REVERSIBLE and self._injecting:
-            return self._clock.monotonic() - self._began_at
+            return self._clock.monotonic() - self._drill.began_at
         return self._off_s
 
     def hold_until(self, over: Callable[[], object], seconds: float) -> None:
@@ -456,6 +462,7 @@ class DrillExecutor:
     def report_forced_exit(self) -> None:
         """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
+        self._drill.ending = FaultEnding.ABANDONED
         self._workloads.abandon()
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         if self._site.twin:
@@ -490,75 +497,107 @@ class DrillExecutor:
 
         ``last_reads`` is filled for the next drill.
         """
+        drill = self._drill
+        drill.ending = self._find_ending()
         self._automounts.resume()
-        # After a failed assertion, the owner and the next drill still need to know what is down.
-        is_cut_short = any(item.name == EngineVerdictReason.SCENARIO for item in self._log.verdicts)
-        may_judge = all(map(self._allows_judging, self._log.verdicts))
+        for measurement in self._measurements:
+            measurement.on_reverted()
         confirmed_at = None
-        self._states.record_fault(self._plan, self._began_at)
-        try:
-            if may_judge:
-                with self._clock.watching_abort_conditions(self._halted):
-                    confirmed_at = self._wait_for_recovery()
-        except DrillAborted as error:
-            self.record_error(error)
-            self._report_errors()
-            may_judge = False
+        self._states.record_fault(self._plan, self._drill.began_at)
+        if drill.ending.awaits_recovery:
+            with self._aborting_if_halted():
+                confirmed_at = self._wait_for_recovery()
+        for measurement in self._measurements:
+            measurement.on_recovery_end()
         self._stop_probes(confirmed_at)
-        if self._monitors is not None and (self._missing or not may_judge):
+        if self._monitors is not None and (
+            self._drill.unrecovered or not drill.ending.awaits_recovery
+        ):
             self._monitors.silences.end()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
-            may_judge = may_judge and self._wait_for_hosts_and_suites(judging)
+            if drill.ending.awaits_recovery:
+                with self._aborting_if_halted():
+                    self._wait_for_hosts_and_suites(judging)
             settling = SettleWaiter(
                 self._site,
                 self._before,
                 wait_reporter(self._clock, self._log.note),
                 compared_guests(self._states.records),
                 self._compared_hosts,
-                POLLERS if may_judge else (),
+                POLLERS if drill.ending.awaits_recovery else (),
             )
             after = settling.run()
-            if may_judge:
+            if drill.ending.awaits_recovery:
                 after = self._with_final_tests(after)
             self._log.save_facts("facts-after.json", after)
-            if may_judge:
-                self._judge_dhcp(judging, after)
-            if may_judge and is_cut_short:  # an invariant may depend on the fault's full length
-                judging.judge_site(
-                    harm_invariants(invariants), self._build_evidence(after), self._states.records
-                )
-                judging.report_judgements(self._workload_judgements)
-            elif may_judge:
-                self._judge_everything(judging, invariants, self._build_evidence(after))
-            elif self._injecting:
-                judging.judge_harm(invariants, self._build_evidence(after))
-                judging.judge_hosts_after_early_end(self._states)
-                has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
-                if self._monitors is not None and has_failed:
-                    self._monitors.report_early_failure(self._began_wall)
+            self._judge(judging, invariants, self._build_evidence(after))
             self._follow_ups.judge_failed_faults()
-        if may_judge and not is_cut_short and self._forecaster is not None:
+        if drill.ending is FaultEnding.COMPLETED and self._forecaster is not None:
             score_forecast(self._forecaster, self._log)
         self.close()
-        self._keep_last_reads(last_reads, settling.snapshot if may_judge else None)
+        drill.share_last_reads(last_reads, settling.snapshot)
 
-    def _judge_everything(
+    def _find_ending(self) -> FaultEnding:
+        verdicts = self._log.verdicts
+        if not self._injecting:
+            return FaultEnding.NOT_INJECTED
+        if not all(map(self._allows_judging, verdicts)):
+            return FaultEnding.ABORTED
+        if any(judgement.name == EngineVerdictReason.SCENARIO for judgement in verdicts):
+            return FaultEnding.ASSERTION_FAILED
+        return FaultEnding.COMPLETED
+
+    @contextmanager
+    def _aborting_if_halted(self) -> Iterator[None]:
+        """End the block, and the wait for recovery, if the drill is halted."""
+        try:
+            with self._clock.watching_abort_conditions(self._halted):
+                yield
+        except DrillAborted as error:
+            self.record_error(error)
+            self._report_errors()
+            self._drill.ending = FaultEnding.ABORTED
+
+    def _judge(
         self,
         judging: InvariantEvaluator,
         invariants: tuple[Invariant, ...],
         evidence: DrillEvidence,
     ) -> None:
-        judging.report_judgements(self._leases.judge(evidence))
-        monitors, hosts = self._monitors, self._states.records
-        hosts = monitors.with_results(hosts) if monitors else hosts
-        judging.judge(invariants, evidence, hosts)
-        judging.report_judgements(monitors.judgements() if monitors else ())
-        judging.report_judgements(self._suites.judgements if self._suites else ())
-        judging.report_judgements(self._failover.judge())
-        judging.report_judgements(self._resolvers.judge())
-        judging.report_judgements(self._workload_judgements)
-        self._judge_unrecovered()
+        ending = self._drill.ending
+        judged = [item for item in self._measurements if ending in item.judged_endings]
+        for measurement in self._measurements:
+            evidence = measurement.add_evidence(evidence)
+        if ending.awaits_recovery:
+            self._judge_dhcp(judging, evidence.after)
+        for measurement in judged:
+            if measurement.is_judged_first:
+                judging.report_judgements(measurement.judge(evidence))
+        if ending is FaultEnding.COMPLETED:
+            judging.report_judgements(self._leases.judge(evidence))
+            monitors, hosts = self._monitors, self._states.records
+            hosts = monitors.with_results(hosts) if monitors else hosts
+            judging.judge(invariants, evidence, hosts)
+            judging.report_judgements(monitors.judgements() if monitors else ())
+            judging.report_judgements(self._suites.judgements if self._suites else ())
+            judging.report_judgements(self._failover.judge())
+            judging.report_judgements(self._resolvers.judge())
+        elif ending is FaultEnding.ASSERTION_FAILED:
+            judging.judge_site(harm_invariants(invariants), evidence, self._states.records)
+        elif ending is FaultEnding.ABORTED:
+            judging.judge_harm(invariants, evidence)
+            judging.judge_hosts_after_early_end(self._states)
+            has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
+            if self._monitors is not None and has_failed:
+                self._monitors.report_early_failure(self._drill.began_wall)
+        for measurement in judged:
+            if not measurement.is_judged_first:
+                judging.report_judgements(measurement.judge(evidence))
+        if ending.awaits_recovery:
+            judging.report_judgements(self._workload_judgements)
+        if ending is FaultEnding.COMPLETED:
+            self._judge_unrecovered()
 
     def _with_final_tests(self, after: SiteFacts) -> SiteFacts:
         """Add the facts that only the last snapshot has."""
@@ -579,31 +618,18 @@ class DrillExecutor:
     def _judge_dhcp(self, judging: InvariantEvaluator, after: SiteFacts) -> None:
         judging.report_judgements(judge_offers(self._build_evidence(after)))
         reporter = DhcpServerReporter(
-            self._site, self._log, self._plan, self._before, self._began_wall
+            self._site, self._log, self._plan, self._before, self._drill.began_wall
         )
         reporter.report(after, self._follow_ups.renewed_clients)
 
-    def _keep_last_reads(
-        self, last_reads: PreviousDrillFactsCache, facts: SiteFacts | None
-    ) -> None:
-        if self._workloads.declared:  # their effects must not become the next drill's baseline
-            return
-        last_reads.hosts = self._states.recovered
-        has_passed = facts is not None and all(
-            item.verdict is Verdict.PASS for item in self._log.verdicts
-        )
-        # A suite runs after the hosts' last read, and may start a service or trigger a mount.
-        if has_passed and not (self._suites and self._suites.suites):
-            last_reads.facts = facts
-
-    def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> bool:
-        """Wait for each host, suite and workload until its budget ends; false if halted.
+    def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> None:
+        """Wait for each host, suite and workload until its budget ends.
 
         The hosts come first, because a suite's commands could start a service or trigger a mount.
         """
-        plan, counted_from = self._plan, self._began_at + (self._fault_duration_s or 0.0)
+        plan, counted_from = self._plan, self._drill.began_at + self._drill.downtime_s
         if self._site.twin:
-            counted_from = self._ended_at
+            counted_from = self._drill.recovery_ended_at
         deadlines = {
             item.name.partition("/")[2]: counted_from
             + plan.extra_downtime_s.get(item.name, 0.0)
@@ -612,33 +638,32 @@ class DrillExecutor:
             if item.name.startswith(("node/", "guest/"))
         }
         # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
-        deadlines |= dict.fromkeys(self._stopped_guests, counted_from)
-        try:
-            with self._clock.watching_abort_conditions(self._halted):
-                judging.wait_for_hosts(self._states, deadlines)
-                self._resolvers.wait(self._states.records, deadlines)
-                self._record_service_outages()
-                self._wait_for_monitors(deadlines, counted_from)
-                if self._suites is not None:
-                    self._suites.wait_until_passing(counted_from + self._terms.budget_s)
-                self._wait_for_workloads(counted_from)
-        except DrillAborted as error:
-            self.record_error(error)
-            self._report_errors()
-            return False
-        return True
+        deadlines |= dict.fromkeys(self._drill.stopped_guests, counted_from)
+        judging.wait_for_hosts(self._states, deadlines)
+        self._resolvers.wait(self._states.records, deadlines)
+        self._record_service_outages()
+        has_losses = bool(self._drill.unrecovered) or self._states.has_losses
+        recovery = Recovery(
+            counted_from, counted_from + self._terms.budget_s, deadlines, has_losses
+        )
+        for measurement in self._measurements:
+            measurement.wait(recovery)
+        self._wait_for_monitors(deadlines, counted_from)
+        if self._suites is not None:
+            self._suites.wait_until_passing(counted_from + self._terms.budget_s)
+        self._wait_for_workloads(counted_from)
 
     def _wait_for_workloads(self, counted_from: float) -> None:
         window = FaultWindow(
-            began_at=self._began_at,
-            ended_at=self._reverted_at,
+            began_at=self._drill.began_at,
+            ended_at=self._drill.reverted_at,
             counted_from=counted_from + max(self._plan.extra_downtime_s.values(), default=0.0),
             budget_s=self._terms.budget_s,
             hold_s=self._site.inventory.hold,
             is_timed=not self._site.twin,
         )
         self._workload_judgements = self._workloads.wait_and_judge(
-            window, has_site_failed=bool(self._missing) or self._states.has_losses
+            window, has_site_failed=bool(self._drill.unrecovered) or self._states.has_losses
         )
 
     def _wait_for_monitors(self, deadlines: Mapping[str, float], counted_from: float) -> None:
@@ -646,11 +671,13 @@ class DrillExecutor:
             return
         limit = counted_from + self._terms.budget_s
         own = (deadlines[name] for name in self._monitors.downtime.affected if name in deadlines)
-        probes_back_at = self._ended_at - self._site.inventory.hold
-        recovered_at = max(counted_from, probes_back_at, self._began_at + self._services_back_s)
-        to_wall = self._began_wall - self._began_at
+        probes_back_at = self._drill.recovery_ended_at - self._site.inventory.hold
+        recovered_at = max(
+            counted_from, probes_back_at, self._drill.began_at + self._services_back_s
+        )
+        to_wall = self._drill.began_wall - self._drill.began_at
         outage = OutageTimes(
-            began_at=self._began_wall,
+            began_at=self._drill.began_wall,
             origin=counted_from + to_wall,
             recovered_at=recovered_at + to_wall,
             deadline=min(max(own, default=limit), limit) + to_wall,
@@ -663,7 +690,7 @@ class DrillExecutor:
 
     @property
     def _targets(self) -> set[str]:
-        return {self._plan.target, *self._plan.blast_radius, *self._follow_ups.blast_radius}
+        return {self._plan.target, *self._drill.blast_radius}
 
     def _record_service_outages(self) -> None:
         """Journal the outage of each compared service; the timing of twins means nothing."""
@@ -671,25 +698,25 @@ class DrillExecutor:
             return
         outages = self._states.timer.outages(
             self._targets,
-            self._began_at,
-            self._fault_duration_s or 0.0,
+            self._drill.began_at,
+            self._drill.downtime_s,
             self._plan.extra_downtime_s,
             self._follow_ups.dhcp_clients,
         )
-        outages = self._pods.refine(outages, self._began_at)
-        timed = [*self._resolvers.add_to(outages, self._began_at)]
+        outages = self._pods.refine(outages, self._drill.began_at)
+        timed = [*self._resolvers.add_to(outages, self._drill.began_at)]
         times = (service.upper_s or 0.0 for host in timed for service in host.services)
         self._services_back_s = max(times, default=0.0)
         if hosts := [host.model_dump(mode="json") for host in timed]:
             self._log.write(service_outages.STEP, hosts=hosts)
-        measured = self._resolvers.outages(timed, self._began_at)
+        measured = self._resolvers.outages(timed, self._drill.began_at)
         if resolvers := [resolver.model_dump(mode="json") for resolver in measured]:
             self._log.write(service_outages.RESOLVERS_STEP, resolvers=resolvers)
 
     def _judge_unrecovered(self) -> None:
         """Mark the drill as unproven if all invariants passed but a target did not recover."""
         if worst(item.verdict for item in self._log.verdicts) is Verdict.PASS:
-            for name in self._missing:
+            for name in self._drill.unrecovered:
                 self._log.record_unproven(
                     EngineVerdictReason.NOT_RECOVERED,
                     name,
@@ -709,13 +736,14 @@ class DrillExecutor:
             self._monitors.close()
         self._resolvers.stop()
         self._consoles.stop_and_save_logs()
+        close_all(self._measurements)
         self._report_errors()
         self._log.close()
 
     def _wait_for_recovery(self) -> float | None:
         """Wait for the probed targets, and return ``RecoveryWaitResult.confirmed_at``."""
         plan, clock = self._plan, self._clock
-        counted_from = self._began_at + (self._fault_duration_s or 0.0)
+        counted_from = self._drill.began_at + self._drill.downtime_s
         left = self._terms.budget_s - (clock.monotonic() - counted_from)
         if self._site.twin:  # its boot has ended, however long that took
             counted_from = clock.monotonic() + TWIN_GRACE_S
@@ -730,7 +758,9 @@ class DrillExecutor:
                 self._watch.session,
                 self._site.inventory.hold,
                 report_progress,
-                lambda: find_guests_left_stopped(self._site, plan.nodes_down, self._began_wall),
+                lambda: find_guests_left_stopped(
+                    self._site, plan.nodes_down, self._drill.began_wall
+                ),
                 {
                     item.name: counted_from
                     + plan.extra_downtime_s.get(item.name, 0.0)
@@ -740,12 +770,12 @@ class DrillExecutor:
                 },
                 MessageThrottle(clock, self._log.note),
                 lambda: self._states.read_during_hold(self._targets),
-                self._began_at,
+                self._drill.began_at,
                 self._states.watch_for_losses(clock.monotonic() + left).find_lost,
             )
             ended = wait.run(max(left, 0.0), reverted_at=clock.monotonic())
             self._log.write("recover.end", missing=ended.missing, lost=dict(ended.lost))
-            self._missing, self._stopped_guests = ended.missing, tuple(ended.lost)
+            self._drill.unrecovered, self._drill.stopped_guests = ended.missing, tuple(ended.lost)
             for reason in ended.lost.values():
                 self._log.note(reason)
         return ended.confirmed_at
@@ -754,7 +784,9 @@ class DrillExecutor:
         self._failover.stop()
         self._memory.stop()
         if not self._watch.stopped:
-            self._ended_at = self._clock.monotonic() if ended_at is None else ended_at
+            self._drill.recovery_ended_at = (
+                self._clock.monotonic() if ended_at is None else ended_at
+            )
             self._watch.stop()
 
     def _build_evidence(self, after: SiteFacts) -> DrillEvidence:
@@ -763,14 +795,14 @@ class DrillExecutor:
             inventory=self._site.inventory,
             fault=plan.fault,
             target=plan.target,
-            blast_radius=(*plan.blast_radius, *self._follow_ups.blast_radius),
+            blast_radius=self._drill.blast_radius,
             before=self._before,
             probe_series=self._watch.series,
             after=after,
-            began_at=self._began_at,
-            recovery_wait_ended_at=self._ended_at,
+            began_at=self._drill.began_at,
+            recovery_wait_ended_at=self._drill.recovery_ended_at,
             min_healthy_s=self._site.inventory.hold,
-            fault_duration_s=self._fault_duration_s or 0.0,
+            fault_duration_s=self._drill.downtime_s,
             extra_downtime_s=plan.extra_downtime_s,
             rebooted_by_follow_ups=self._follow_ups.rebooted_nodes,
             ran_on_twins=self._site.twin,

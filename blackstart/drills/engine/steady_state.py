@@ -9,18 +9,24 @@ keeps waiting for guests under high availability, which start later.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
+from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import guest_hosting_subject, host_of_subject
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import paced
 
+STEADY_S = 2.95
+"""Seconds of successful samples that count as a steady state before the fault. It is just under 3,
+so that a slightly late first sample at 1 Hz does not require a fifth.
+"""
 POLL_S = 1.0
 TERMINAL_POLL_S = 5.0
 SERVICE_START_S = 15.0
@@ -29,6 +35,45 @@ NEARLY_S = 1.5
 """Poll faster once every subject is within this many seconds of completing its hold time."""
 FIRST_REQUEST_S = paced(120.0)
 """How long beyond its timeout the wait lasts for a probe that has sent nothing since the revert."""
+
+
+@dataclass(slots=True)
+class ProbeRecording:
+    """The running probes of a drill and, once stopped, their samples."""
+
+    session: ProbeRunnerProtocol
+    log: DrillLogWriter
+    stopped: bool = False
+    series: tuple[ProbeSeries, ...] = ()
+    started: bool = False
+
+    def start_if_only_pings(self) -> None:
+        """Start pings before the baselines are read, so that the steady state needs no extra time.
+
+        Any other probe must wait: its requests would count as a service's normal activity.
+        """
+        if isinstance(self.session, ProbeRunner) and self.session.only_pings:
+            self.start()
+
+    def start(self) -> None:
+        """Start the probes. If they run already, keep only the samples for the steady state."""
+        if not self.started:
+            self.started = True
+            self.session.start()
+        elif isinstance(self.session, ProbeRunner):
+            self.session.keep_last(STEADY_S)
+
+    def stop(self) -> None:
+        """Stop the probes and save their samples. Later calls do nothing."""
+        if self.stopped or not self.started:
+            return
+        self.stopped, self.series = True, self.session.stop()
+        self.save()
+
+    def save(self, others: Sequence[ProbeSeries] = ()) -> None:
+        """Save the probes' samples, followed by these others."""
+        text = ",\n".join(item.model_dump_json() for item in (*self.series, *others))
+        self.log.save("samples.json", f"[{text}]")
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
-from blackstart.drills.engine import preflight
+from blackstart.drills.engine import steady_state
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.icmp import IcmpProbe
@@ -28,11 +28,11 @@ class LossySocket:
 def create_recording(files, *others):
     ping = IcmpProbe("icmp a1", "node/a1", "192.0.2.1", 1.0, LossySocket())
     runner = ProbeRunner([ping, *others], SystemClock(), 50.0)
-    return preflight.ProbeRecording(runner, SimpleNamespace(save=files.__setitem__))
+    return steady_state.ProbeRecording(runner, SimpleNamespace(save=files.__setitem__))
 
 
 def test_pings_from_before_the_steady_state_are_discarded(monkeypatch):
-    monkeypatch.setattr(preflight, "STEADY_S", 0.1)
+    monkeypatch.setattr(steady_state, "STEADY_S", 0.1)
     recording = create_recording({})
     recording.start_if_only_pings()
     try:

@@ -1,0 +1,110 @@
+"""The state that the phases and the measurements of one drill share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import cached_property
+
+from blackstart.drills.engine.clock import InterruptibleClock
+from blackstart.drills.engine.follow_ups import FollowUpFaultInjector
+from blackstart.drills.engine.host_states import DrillHostStates
+from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.steady_state import ProbeRecording
+from blackstart.drills.faults.base import Fault, FaultPlan
+from blackstart.drills.safety.options import DrillOptions
+from blackstart.drills.workloads.definitions import Workload
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.results.verdict import Verdict
+from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.observe.suites.model import PytestSuite
+
+
+class FaultEnding(Enum):
+    """How a fault ended, which decides how much of the site is judged."""
+
+    NOT_INJECTED = auto()
+    """The drill ended before the injection, so nothing is judged."""
+    COMPLETED = auto()
+    """The fault ran as planned, so everything is judged."""
+    ASSERTION_FAILED = auto()
+    """The scenario's block failed. The site is judged, but not the scenario's invariants."""
+    ABORTED = auto()
+    """Anything else went wrong. The drill awaits no recovery, and reports only certain damage."""
+    ABANDONED = auto()
+    """A second interrupt left the fault active, so nothing is judged or cleaned up on the site."""
+
+    @property
+    def awaits_recovery(self) -> bool:
+        """Whether the drill waits for the site to recover."""
+        return self in (FaultEnding.COMPLETED, FaultEnding.ASSERTION_FAILED)
+
+
+@dataclass
+class DrillContext:
+    """A drill that has passed its guards. Times are on ``clock``, which ``site`` uses too."""
+
+    site: SiteDrivers
+    options: DrillOptions
+    log: DrillLogWriter
+    clock: InterruptibleClock
+    faults: Sequence[Fault]
+    """The first fault, and then the follow-up faults. ``plans`` has the same order."""
+    plans: Sequence[FaultPlan]
+    before: SiteFacts
+    """The site's facts before the fault."""
+    min_duration_s: float
+    """How long the fault must stay active, even if the scenario's block is shorter."""
+    workloads: Sequence[Workload]
+    suites: Sequence[PytestSuite]
+
+    began_at: float = 0.0
+    began_wall: float = 0.0
+    """The time of the injection, like ``began_at``, but in seconds since the epoch."""
+    downtime_s: float = 0.0
+    """The deliberate downtime, which budgets do not count."""
+    reverted_at: float = 0.0
+    ending: FaultEnding = FaultEnding.NOT_INJECTED
+    recovery_ended_at: float = 0.0
+    """When the wait for the probes ended. ``unrecovered`` are the subjects that it gave up on."""
+    unrecovered: tuple[str, ...] = ()
+    stopped_guests: tuple[str, ...] = ()
+    """The guests that are still stopped, although their hypervisor has started all others."""
+
+    @property
+    def plan(self) -> FaultPlan:
+        """The plan of the first fault."""
+        return self.plans[0]
+
+    @property
+    def blast_radius(self) -> tuple[str, ...]:
+        """Everything that the faults are expected to take down."""
+        return tuple(name for plan in self.plans for name in plan.blast_radius)
+
+    @cached_property
+    def follow_ups(self) -> FollowUpFaultInjector:
+        """The follow-up faults."""
+        planned = tuple(zip(self.faults[1:], self.plans[1:], strict=True))
+        return FollowUpFaultInjector(self.site, self.log, planned)
+
+    @cached_property
+    def probes(self) -> ProbeRecording:
+        """The probes of everything that the inventory declares."""
+        return ProbeRecording(self.site.probes(), self.log)
+
+    @cached_property
+    def hosts(self) -> DrillHostStates:
+        """The state of each host before and after the fault."""
+        return DrillHostStates(self.site, self.log, self.options.known_failures())
+
+    def share_last_reads(self, cache: PreviousDrillFactsCache, snapshot: SiteFacts | None) -> None:
+        """Give the next drill those of the last reads that can be its baseline."""
+        if self.workloads:  # their effects would count as normal activity
+            return
+        cache.hosts = self.hosts.recovered
+        has_passed = all(judgement.verdict is Verdict.PASS for judgement in self.log.verdicts)
+        # A suite runs after the hosts' last read, and may start a service or trigger a mount.
+        if has_passed and not self.suites:
+            cache.facts = snapshot

@@ -1,0 +1,128 @@
+"""The hooks of a measurement, in the order in which a drill calls them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import ClassVar
+
+from blackstart.drills.engine.clock import DrillAborted
+from blackstart.drills.engine.context import DrillContext, FaultEnding
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.results.verdict import Judgement
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    """The limits and the state of a recovery, after the wait for the hosts."""
+
+    counted_from: float
+    """When the budgets began."""
+    deadline: float
+    """When the drill's budget ends. ``machine_deadlines`` has that of each node and guest."""
+    machine_deadlines: Mapping[str, float]
+    has_losses: bool
+    """Whether a probed subject or a part of a host has not returned."""
+
+
+@dataclass
+class Measurement:
+    """Something that observes every drill. Override only the hooks that you need.
+
+    An exception in a hook ends the drill, which then cannot pass; an active fault is still
+    reverted. No hook is called between the end of the hold, or an abort, and the undo.
+    """
+
+    drill: DrillContext
+
+    judged_endings: ClassVar[tuple[FaultEnding, ...]] = (FaultEnding.COMPLETED,)
+    """The endings after which ``judge`` is called."""
+    is_judged_first: ClassVar[bool] = False
+    """Whether its judgements precede the invariants', because they may name the cause."""
+
+    @property
+    def site(self) -> SiteDrivers:
+        """The site's drivers."""
+        return self.drill.site
+
+    @property
+    def log(self) -> DrillLogWriter:
+        """The drill's journal, files and progress messages."""
+        return self.drill.log
+
+    # -- before the fault: each of these may raise Refusal ---------------------------
+
+    def describe(self) -> None:
+        """Say what will be measured, and change nothing. ``--plan`` calls only this hook."""
+
+    def before_baselines(self) -> None:
+        """Prepare, before the hosts' states are read."""
+
+    def after_baselines(self) -> None:
+        """Prepare, after the hosts' states are read and before the probes start."""
+
+    def require_steady_state(self) -> None:
+        """Wait until the subject of the measurement works, while the probes run."""
+
+    def start(self) -> None:
+        """Start measuring. The site is steady, and the undo is not on disk yet."""
+
+    # -- during the fault: these count as part of its duration, so keep them short ---
+
+    def on_injecting(self) -> None:
+        """React just before the injection."""
+
+    def on_injected(self) -> None:
+        """React just after the injection."""
+
+    def on_fault_active(self) -> None:
+        """React to the proof that the fault has taken effect."""
+
+    def abort_reason(self) -> DrillAborted | None:
+        """Return an error to end the fault early. Every wait before the undo polls this."""
+        return None
+
+    def on_hold_end(self) -> None:
+        """Take a last reading under the fault. This is skipped if the fault ends early."""
+
+    # -- after the undo was sent -----------------------------------------------------
+
+    def during_revert(self) -> None:
+        """Watch the site. The wait for the undo's proof polls this, and survives its errors."""
+
+    def on_reverted(self) -> None:
+        """React to the end of the revert, before the wait for the probes."""
+
+    def on_recovery_end(self) -> None:
+        """React to the end of the wait for the probes, or to its omission."""
+
+    def wait(self, recovery: Recovery) -> None:
+        """Wait for the subject to recover. This is called only if the ending awaits recovery."""
+
+    def add_evidence(self, evidence: DrillEvidence) -> DrillEvidence:
+        """Return the evidence with anything that invariants need from this measurement."""
+        return evidence
+
+    def judge(self, evidence: DrillEvidence) -> Iterable[Judgement]:  # noqa: ARG002
+        """Return the results. Each one that is not a pass keeps the drill from passing."""
+        return ()
+
+    def close(self) -> None:
+        """Stop, and release everything. This is called once, even if ``start`` never was."""
+
+
+def close_all(measurements: list[Measurement]) -> None:
+    """Close the measurements in reverse order, and empty the list. No error skips another."""
+    with ExitStack() as stack:
+        while measurements:
+            stack.callback(_close, measurements.pop(0))
+
+
+def _close(measurement: Measurement) -> None:
+    try:
+        measurement.close()
+    except Exception as error:
+        measurement.log.record_lost_output(error)

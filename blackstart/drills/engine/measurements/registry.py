@@ -1,0 +1,11 @@
+"""The measurements of every drill. To add one, subclass ``Measurement`` and list it here."""
+
+from __future__ import annotations
+
+from blackstart.drills.engine.context import DrillContext
+from blackstart.drills.engine.measurements.base import Measurement
+
+
+def create_measurements(drill: DrillContext) -> list[Measurement]:
+    """Return a drill's measurements. Their hooks run in this order, and ``close`` in reverse."""
+    return []
