@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from types import SimpleNamespace
 from xml.etree.ElementTree import fromstring
 
 from blackstart import fill_memory
-from blackstart.drills.engine.memory_watch import PERIOD_S, MemorySampler
+from blackstart.drills.engine.measurements.memory import PERIOD_S, MemorySampler
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.memory_fill import UnmountMemoryFillerStep
 from blackstart.errors import TimedOut
@@ -87,13 +88,12 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
     answers = iter([reading(900, 7), TimedOut("a1: no answer"), reading(40, 7 + PERIOD_S)])
     site, _ = scripted({"pressure": lambda: next(answers)})
     entries = Entries()
-    watch = MemorySampler(
-        site, replace(PLAN, undo=(UnmountMemoryFillerStep(path="/run/blackstart/a"),)), entries
-    )
+    plan = replace(PLAN, undo=(UnmountMemoryFillerStep(path="/run/blackstart/a"),))
+    watch = MemorySampler(SimpleNamespace(site=site, plan=plan, log=entries))
     watch.start()
     site.clock.sleep(2.2 * PERIOD_S)
-    watch.stop()
-    watch.stop()
+    watch.on_recovery_end()
+    watch.close()
     (entry,) = entries
     assert [(one["available_mib"], one["pressure"]) for one in entry["samples"]] == [
         (900, 1.5),
@@ -104,7 +104,7 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
 def test_drill_that_fills_no_memory_takes_no_samples():
     site, shell = scripted({})
     entries = Entries()
-    watch = MemorySampler(site, PLAN, entries)
+    watch = MemorySampler(SimpleNamespace(site=site, plan=PLAN, log=entries))
     watch.start()
-    watch.stop()
+    watch.close()
     assert (entries, shell.asked) == ([], [])

@@ -34,7 +34,6 @@ from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.base import Recovery, close_all
-from blackstart.drills.engine.memory_watch import MemorySampler
 from blackstart.drills.engine.pod_probes import PodOutageTimer
 from blackstart.drills.engine.preflight import (
     ApprovedDrillContext,
@@ -146,7 +145,6 @@ class DrillExecutor:
         self._errors: list[BaseException] = []
         self._fault_context = ExitStack()
         self._consoles = ConsoleRecorder(site, log, clock.inner)
-        self._memory = MemorySampler(site, drill.plan, log)
         self._pods = PodOutageTimer(site, drill.hosts.baselines)
         self._resolvers = DnsOutageTimer(site, drill.hosts.baselines)
 
@@ -158,7 +156,6 @@ class DrillExecutor:
         named = {"fault": plan.fault, "target": plan.target}
         self._fault_context.enter_context(normal_timeouts())
         self._failover.start()
-        self._memory.start()
         self._pods.start()
         self._resolvers.start()
         self._arm(plan)
@@ -782,7 +779,6 @@ class DrillExecutor:
 
     def _stop_probes(self, ended_at: float | None = None) -> None:
         self._failover.stop()
-        self._memory.stop()
         if not self._watch.stopped:
             self._drill.recovery_ended_at = (
                 self._clock.monotonic() if ended_at is None else ended_at

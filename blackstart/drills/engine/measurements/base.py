@@ -106,7 +106,7 @@ class Measurement:
         """Return the evidence with anything that invariants need from this measurement."""
         return evidence
 
-    def judge(self, evidence: DrillEvidence) -> Iterable[Judgement]:  # noqa: ARG002
+    def judge(self, evidence: DrillEvidence) -> Iterable[Judgement]:
         """Return the results. Each one that is not a pass keeps the drill from passing."""
         return ()
 
