@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from functools import cached_property
 from math import inf
 
-from blackstart.drills.engine.pod_probes import with_probed_times
+from blackstart.drills.engine.measurements.pods import with_probed_times
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for

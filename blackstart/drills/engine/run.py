@@ -34,7 +34,7 @@ from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.base import Recovery, close_all
-from blackstart.drills.engine.pod_probes import PodOutageTimer
+from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.preflight import (
     ApprovedDrillContext,
     stop_conditions,
@@ -145,7 +145,7 @@ class DrillExecutor:
         self._errors: list[BaseException] = []
         self._fault_context = ExitStack()
         self._consoles = ConsoleRecorder(site, log, clock.inner)
-        self._pods = PodOutageTimer(site, drill.hosts.baselines)
+        (self._pods,) = (item for item in self._measurements if isinstance(item, PodOutageTimer))
         self._resolvers = DnsOutageTimer(site, drill.hosts.baselines)
 
     # -- the fault ------------------------------------------------------------------
@@ -156,7 +156,6 @@ class DrillExecutor:
         named = {"fault": plan.fault, "target": plan.target}
         self._fault_context.enter_context(normal_timeouts())
         self._failover.start()
-        self._pods.start()
         self._resolvers.start()
         self._arm(plan)
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
@@ -700,7 +699,7 @@ class DrillExecutor:
             self._plan.extra_downtime_s,
             self._follow_ups.dhcp_clients,
         )
-        outages = self._pods.refine(outages, self._drill.began_at)
+        outages = self._pods.refine(outages)
         timed = [*self._resolvers.add_to(outages, self._drill.began_at)]
         times = (service.upper_s or 0.0 for host in timed for service in host.services)
         self._services_back_s = max(times, default=0.0)
@@ -728,7 +727,6 @@ class DrillExecutor:
         self._stop_probes()
         if series := self._workloads.close():
             self._watch.save(series)
-        self._pods.stop()
         if self._monitors is not None:
             self._monitors.close()
         self._resolvers.stop()

@@ -97,7 +97,7 @@ def test_sample_from_before_the_last_services_return_does_not_count(tmp_path, mo
     late = ServiceOutage(service="wiki.service", down_s=0.0, lower_s=280.0, upper_s=290.0)
     host = HostOutages(host=lab.node, budget_s=300.0, services=(late,))
     monkeypatch.setattr(
-        "blackstart.drills.engine.pod_probes.PodOutageTimer.refine", lambda *_: iter([host])
+        "blackstart.drills.engine.measurements.pods.PodOutageTimer.refine", lambda *_: iter([host])
     )
     lab.run()
     assert "no sample since the recovery" in summary_of(lab.recorded).monitors.gaps[0]

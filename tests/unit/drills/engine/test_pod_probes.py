@@ -4,7 +4,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 
-from blackstart.drills.engine.pod_probes import PodOutageTimer, with_probed_times
+from blackstart.drills.engine.measurements.pods import PodOutageTimer, with_probed_times
 from blackstart.drivers.time import SystemClock
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
@@ -62,12 +62,12 @@ def test_probe_requests_the_ingress_by_name_at_its_address():
         place = {"address": "127.0.0.1", "port": server.server_port, "outside": True}
         question = exchange.question.model_copy(update=place)
         state.answers.value[key] = exchange.model_copy(update={"question": question})
-        probes = PodOutageTimer(
-            SimpleNamespace(inventory=site(), twin=None, clock=SystemClock()), {"home": state}
-        )
+        drivers = SimpleNamespace(inventory=site(), twin=None, clock=SystemClock())
+        drill = SimpleNamespace(site=drivers, hosts=SimpleNamespace(baselines={"home": state}))
+        probes = PodOutageTimer(drill)
         probes.start()
         server.timeout = 30
         server.handle_request()
         assert was_asked.wait(30)
-    probes.stop()
+    probes.close()
     assert hosts == ["wiki.lan"]

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from blackstart.drills.engine.floating_addresses import FloatingAddressRequest
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.comparison import display_name
@@ -18,34 +18,33 @@ from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
-MOST_PROBES = 60
+MAX_PROBES = 60
 TIMEOUT_S = 4.0
 """A node that is still starting its pods answers slowly."""
 REQUESTS_HZ = 20.0
 """The rate that all probes share; each sends at most one request a second."""
 
 
-def _questions(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceProbeRequest]]:
+def _requests(states: Mapping[str, HostState]) -> Iterator[tuple[str, ServiceProbeRequest]]:
     """Yield, with its host, one request for each of the pods' addresses that answered from here."""
-    seen = set()
+    requested = set()
     for host, state in states.items():
         pods = state.kubernetes.value.pods() if state.kubernetes.value else ()
         owners = {f"container {key}" for _, pod in pods for key in pod.containers}
         for exchange in (state.answers.value or {}).values():
-            question, answer = exchange.question, exchange.answer
+            question = exchange.question
+            answer = exchange.answer
             place = question.endpoint if question.is_entry_point else (host, question.endpoint)
             works = is_comparable(answer) and answer.final < 400 and not answer.refused
-            if question.outside and question.owner in owners and works and place not in seen:
-                seen.add(place)
+            if question.outside and question.owner in owners and works and place not in requested:
+                requested.add(place)
                 yield host, question
 
 
 @dataclass
-class PodOutageTimer:
-    """Times the pods of the hosts that had these ``states`` before a fault."""
+class PodOutageTimer(Measurement):
+    """Times the pods that answered this computer before the fault."""
 
-    site: SiteDrivers
-    states: Mapping[str, HostState]
     _runner: ProbeRunner | None = None
     _series: tuple[ProbeSeries, ...] = ()
 
@@ -60,21 +59,22 @@ class PodOutageTimer:
                 FloatingAddressRequest(question, frozenset(), timeout_s).send,
                 timeout_s + 1,
             )
-            for host, question in [*_questions(self.states)][:MOST_PROBES]
+            for host, question in [*_requests(self.drill.hosts.baselines)][:MAX_PROBES]
         ]
         if probes and not self.site.twin:
             self._runner = ProbeRunner(probes, self.site.clock, REQUESTS_HZ / len(probes))
             self._runner.start()
 
-    def stop(self) -> None:
+    def close(self) -> None:
         """Stop sending. Later calls do nothing."""
         if self._runner is not None:
-            self._series, self._runner = self._runner.stop(), None
+            self._series = self._runner.stop()
+            self._runner = None
 
-    def refine(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[HostOutages]:
+    def refine(self, hosts: Iterable[HostOutages]) -> Iterator[HostOutages]:
         """Stop, and replace the times from reads with those that the probes have measured."""
-        self.stop()
-        return with_probed_times(list(hosts), self._series, began_at)
+        self.close()
+        return with_probed_times(list(hosts), self._series, self.drill.began_at)
 
 
 def with_probed_times(
@@ -87,19 +87,19 @@ def with_probed_times(
         outage = _last_outage(service, series, began_at)
         if outage and (service not in timed or outage.lower_s > timed[service][1].lower_s):
             timed[service] = host, outage
-    lost = {own.service for host in hosts for own in host.services if own.upper_s is None}
-    timed = {service: found for service, found in timed.items() if service not in lost}
+    lost = {outage.service for host in hosts for outage in host.services if outage.upper_s is None}
+    timed = {service: entry for service, entry in timed.items() if service not in lost}
     # Two hosts may report one pod: its own node, and the server that knows its Ingress.
-    places = {own.service: host.host for host in hosts for own in host.services}
+    places = {outage.service: host.host for host in hosts for outage in host.services}
     places |= {service: host.host for host in hosts for service in host.untimed}
     for outages in hosts:
-        services = [own for own in outages.services if own.service not in timed]
+        services = [outage for outage in outages.services if outage.service not in timed]
         services += (
             outage
             for service, (host, outage) in timed.items()
             if places.get(service, host) == outages.host
         )
-        services.sort(key=lambda own: (own.upper_s is not None, -(own.upper_s or 0.0)))
+        services.sort(key=lambda outage: (outage.upper_s is not None, -(outage.upper_s or 0.0)))
         untimed = tuple(service for service in outages.untimed if service not in timed)
         yield outages.model_copy(update={"services": tuple(services), "untimed": untimed})
 
