@@ -12,7 +12,6 @@ from typing import TypeVar
 from urllib.parse import quote
 
 from blackstart.drills.engine.early_losses import EarlyLossFinder
-from blackstart.drills.engine.failover import FailoverObserver
 from blackstart.drills.engine.fault_windows import FaultPlanWithTimestamps, clock_offset
 from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillFactsCache, RecoveredHost
 from blackstart.drills.engine.lockouts import read_lockout_risks
@@ -25,7 +24,7 @@ from blackstart.drills.invariants.came_back import (
     judge_unreadable,
 )
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
@@ -36,7 +35,7 @@ from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
-from blackstart.observe.hoststate.cluster_states import states_by_machine, survey_clusters
+from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
 from blackstart.observe.hoststate.kubernetes.views import describe_unread_pods
 from blackstart.observe.hoststate.logs import read_logs
@@ -285,28 +284,14 @@ class DrillHostStates:
             if record.before is not None and record.after is None:
                 yield from judge_unreadable(name, record, twin=self.site.twin)[0]
 
-    def watch_failover(self, plan: FaultPlan, hosts: ProbeRunnerProtocol) -> FailoverObserver:
-        """Return the observer of the clusters that the baselines have shown."""
-        views = self.site.cluster_views
-        machines: dict[str, HostState] = {}
+    @property
+    def clusters(self) -> list[Cluster]:
+        """Return the clusters that the baselines have shown."""
         clusters: list[Cluster] = []
-        for name, record in self._records.items():
-            if views is not None and record.before is not None:
-                machines |= states_by_machine(views.inventory, name, record.before)
-                report = record.before.clusters.value
-                clusters += (
-                    cluster
-                    for cluster in (report.clusters if report else ())
-                    if cluster not in clusters
-                )
-        names = (*plan.blast_radius, *plan.nodes_down)
-        down = {name.removeprefix("node/").removeprefix("guest/") for name in names}
-        if views is not None:
-            down |= {guest for node in plan.nodes_down for guest in views.inventory.guests_of(node)}
-        down &= {*machines, *self.site.inventory.nodes, *self.site.inventory.guests}
-        return FailoverObserver(
-            self.site, clusters, machines, plan.target, down, plan.stopped_services, hosts
-        )
+        for state in self.baselines.values():
+            if self.site.cluster_views is not None and (report := state.clusters.value):
+                clusters += (cluster for cluster in report.clusters if cluster not in clusters)
+        return clusters
 
     @property
     def records(self) -> Mapping[str, HostStatesAroundFault]:

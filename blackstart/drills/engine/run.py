@@ -116,8 +116,7 @@ class DrillExecutor:
         site, log, clock = drill.site, drill.log, drill.clock
         self._measurements = admitted.measurements
         self._clock = clock
-        self._failover = drill.hosts.watch_failover(drill.plan, drill.probes.session)
-        inventory = with_floating_addresses(site.inventory, self._failover.clusters)
+        inventory = with_floating_addresses(site.inventory, drill.hosts.clusters)
         self._site = replace(site, inventory=inventory)
         self._terms = drill.options
         self._fault, self._plan = drill.faults[0], drill.plan
@@ -155,7 +154,6 @@ class DrillExecutor:
         fault, plan = self._fault, self._plan
         named = {"fault": plan.fault, "target": plan.target}
         self._fault_context.enter_context(normal_timeouts())
-        self._failover.start()
         self._resolvers.start()
         self._arm(plan)
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
@@ -577,7 +575,6 @@ class DrillExecutor:
             judging.judge(invariants, evidence, hosts)
             judging.report_judgements(monitors.judgements() if monitors else ())
             judging.report_judgements(self._suites.judgements if self._suites else ())
-            judging.report_judgements(self._failover.judge())
             judging.report_judgements(self._resolvers.judge())
         elif ending is FaultEnding.ASSERTION_FAILED:
             judging.judge_site(harm_invariants(invariants), evidence, self._states.records)
@@ -776,7 +773,6 @@ class DrillExecutor:
         return ended.confirmed_at
 
     def _stop_probes(self, ended_at: float | None = None) -> None:
-        self._failover.stop()
         if not self._watch.stopped:
             self._drill.recovery_ended_at = (
                 self._clock.monotonic() if ended_at is None else ended_at
