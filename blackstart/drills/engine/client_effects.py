@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from blackstart.drills.engine.lease_watch import stops_dhcp
+from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.faults.base import COMBINED, FaultPlan
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers

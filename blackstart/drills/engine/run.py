@@ -32,7 +32,6 @@ from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forecast
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
-from blackstart.drills.engine.lease_watch import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.base import Recovery, close_all
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.preflight import (
@@ -120,7 +119,6 @@ class DrillExecutor:
         self._site = replace(site, inventory=inventory)
         self._terms = drill.options
         self._fault, self._plan = drill.faults[0], drill.plan
-        self._leases = DhcpLeaseObserver(site, drill.plan)
         self._follow_ups = drill.follow_ups
         self._before, self._watch = drill.before, drill.probes
         self._automounts = AutomountProbeSuspender(drill.probes.session, drill.plan)
@@ -200,7 +198,6 @@ class DrillExecutor:
             elif isinstance(proof, ShutdownResult):
                 self._log.write("fault.stopped", **named, stop_s=proof.stop_s)
             if proof.holds:
-                self._leases.read_leases()
                 for measurement in self._measurements:
                     measurement.on_fault_active()
 
@@ -277,7 +274,6 @@ class DrillExecutor:
             return
         if isinstance(self._fault, SelfHealingFault):
             self._judge_healing(self._fault)
-        self._leases.read_guests()
         for measurement in self._measurements:
             measurement.on_hold_end()
         proof = self._check_still_active(self._plan)
@@ -569,7 +565,6 @@ class DrillExecutor:
             if measurement.is_judged_first:
                 judging.report_judgements(measurement.judge(evidence))
         if ending is FaultEnding.COMPLETED:
-            judging.report_judgements(self._leases.judge(evidence))
             monitors, hosts = self._monitors, self._states.records
             hosts = monitors.with_results(hosts) if monitors else hosts
             judging.judge(invariants, evidence, hosts)

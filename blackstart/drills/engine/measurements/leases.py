@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
 from blackstart.model.network.dhcp_clients import DhcpClientRecord, HostAddresses
@@ -31,25 +31,24 @@ def stops_dhcp(inventory: Inventory, plan: FaultPlan) -> bool:
 
 
 @dataclass
-class DhcpLeaseObserver:
+class DhcpLeaseObserver(Measurement):
     """Collects the evidence for ``addresses-return``; does nothing unless the plan stops DHCP."""
 
-    site: SiteDrivers
-    plan: FaultPlan
+    is_judged_first = True
     _at_start: dict[str, HostAddresses] = field(default_factory=dict)
     _without_address: dict[str, str] = field(default_factory=dict)
 
     @property
     def _stops_dhcp(self) -> bool:
-        return stops_dhcp(self.site.inventory, self.plan)
+        return stops_dhcp(self.site.inventory, self.drill.plan)
 
-    def read_leases(self) -> None:
-        """Record when each lease expires. Call this as soon as the server has stopped."""
+    def on_fault_active(self) -> None:
+        """Record when each lease expires."""
         if self._stops_dhcp:
             self._at_start = read_addresses(self.site)
 
-    def read_guests(self) -> None:
-        """Record the guests whose agents report no declared address. Call this before the undo."""
+    def on_hold_end(self) -> None:
+        """Record the guests whose agents report no declared address."""
         guests = self.site.inventory.guests
         if not self._stops_dhcp or not guests:
             return
@@ -60,7 +59,7 @@ class DhcpLeaseObserver:
         for name, facts in observed.items():
             nics = facts.interfaces
             if facts.booted.value and nics.value is not None and NEIGHBOURS not in nics.source:
-                addresses = {item.partition("/")[0] for nic in nics.value.values() for item in nic}
+                addresses = {cidr.partition("/")[0] for nic in nics.value.values() for cidr in nic}
                 if str(guests[name].address) not in addresses:
                     self._without_address[name] = nics.source
 
