@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 from typing import Any
 
-from blackstart.drills.engine.automounts import AutomountProbeSuspender, wait_until_idle
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.clock import Condition, DrillAborted, InterruptibleClock
@@ -336,8 +335,6 @@ class DrillPreflight:
             suites.require_steady_state()
             for measurement in measurements:
                 measurement.after_baselines()
-            wait_until_idle(self.site, drill.plan, self.log.note)
-            AutomountProbeSuspender(drill.probes.session, drill.plan).suspend()
             drill.probes.start()
             with self.log.phase("baseline", "steady state before the fault"):
                 self.workloads.start_and_require_steady_state()

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
-from blackstart.drills.engine.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.clock import (
     Condition,
     DrillAborted,
@@ -121,7 +120,6 @@ class DrillExecutor:
         self._fault, self._plan = drill.faults[0], drill.plan
         self._follow_ups = drill.follow_ups
         self._before, self._watch = drill.before, drill.probes
-        self._automounts = AutomountProbeSuspender(drill.probes.session, drill.plan)
         self._states = drill.hosts
         self._suites = admitted.suites
         self._monitors = admitted.monitors
@@ -166,7 +164,6 @@ class DrillExecutor:
             suspend_restart_policies(self._site, plan)
             fault.inject(self._site, plan)
             self._log.write("fault.injected", **named)
-            self._automounts.mark_down()
             for measurement in self._measurements:
                 measurement.on_injected()
             proof = fault.prove_active(self._site, plan)
@@ -489,7 +486,6 @@ class DrillExecutor:
         """
         drill = self._drill
         drill.ending = self._find_ending()
-        self._automounts.resume()
         for measurement in self._measurements:
             measurement.on_reverted()
         confirmed_at = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from blackstart.drills.engine.context import DrillContext
+from blackstart.drills.engine.measurements.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
@@ -13,6 +14,7 @@ from blackstart.drills.engine.measurements.pods import PodOutageTimer
 def create_measurements(drill: DrillContext) -> list[Measurement]:
     """Return a drill's measurements. Their hooks run in this order, and ``close`` in reverse."""
     return [
+        AutomountProbeSuspender(drill),
         DhcpLeaseObserver(drill),
         FailoverObserver(drill),
         MemorySampler(drill),

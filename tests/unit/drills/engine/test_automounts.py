@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 
-from blackstart.drills.engine.automounts import AutomountProbeSuspender, wait_until_idle
+from blackstart.drills.engine.measurements.automounts import (
+    AutomountProbeSuspender,
+    wait_until_idle,
+)
 from blackstart.drills.faults.nas import block_ports_on_nas
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.drivers.time import SystemClock
@@ -103,15 +107,17 @@ async def test_probes_read_the_automount_only_after_the_outage() -> None:
     plan = block_ports_on_nas("nas1").plan(site)
     probe = MountProbe("mount media", "mount/media", client, "a2", "/mnt/media", 1, None)
     session = ProbeRunner([probe], SystemClock(), 20)
-    automounts, client.reads = AutomountProbeSuspender(session, plan), []
-    automounts.suspend()
+    probes, log = SimpleNamespace(session=session), SimpleNamespace(note=print)
+    drill = SimpleNamespace(site=site, plan=plan, probes=probes, log=log)
+    automounts, client.reads = AutomountProbeSuspender(drill), []
+    automounts.after_baselines()
     session.start()
     try:
         await until(lambda: session.held("mount/media") is not None, 20)
-        automounts.mark_down()
+        automounts.on_injected()
         await until(lambda: session.held("mount/media") is None, 20)
         assert client.reads == []
-        automounts.resume()
+        automounts.on_reverted()
         await until(lambda: session.held("mount/media") is not None, 20)
         assert client.reads
     finally:

@@ -8,13 +8,13 @@ left to go idle, and are probed again after the revert.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas import idle_timeouts_of
 from blackstart.drills.faults.nas_clients import read_mount_tables
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
+from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.outages.subjects import subject
 from blackstart.model.values.durations import format_duration
@@ -55,26 +55,24 @@ def wait_until_idle(site: SiteDrivers, plan: FaultPlan, note: Callable[[str], No
         note(ProgressMessage(f"{text}: {', '.join(mounted)}", ProgressMessageKind.NOTICE))
 
 
-@dataclass(frozen=True, slots=True)
-class AutomountProbeSuspender:
+class AutomountProbeSuspender(Measurement):
     """Suspends and resumes the probes of the automounts that a plan lists."""
 
-    session: ProbeRunnerProtocol
-    plan: FaultPlan
-
-    def suspend(self) -> None:
-        """Stop reading the automounts before the fault."""
+    def after_baselines(self) -> None:
+        """Stop reading the automounts, and let them go idle."""
+        wait_until_idle(self.site, self.drill.plan, self.log.note)
         self._substitute(BEFORE)
 
-    def mark_down(self) -> None:
+    def on_injected(self) -> None:
         """Count the automounts as down, because their server is."""
         self._substitute(DURING)
 
-    def resume(self) -> None:
+    def on_reverted(self) -> None:
         """Read the automounts again."""
         self._substitute(None)
 
-    def _substitute(self, answer: ProbeResult | None) -> None:
-        if isinstance(self.session, ProbeRunner):  # a simulated site has no automounts
-            for name in idle_timeouts_of(self.plan):
-                self.session.substitute(subject("mount", name), answer)
+    def _substitute(self, result: ProbeResult | None) -> None:
+        probes = self.drill.probes.session
+        if isinstance(probes, ProbeRunner):  # a simulated site has no automounts
+            for name in idle_timeouts_of(self.drill.plan):
+                probes.substitute(subject("mount", name), result)
