@@ -19,7 +19,6 @@ from blackstart.drills.engine.clock import (
     NeverDownAbortCondition,
     SingleRetryClock,
 )
-from blackstart.drills.engine.consoles import ConsoleRecorder
 from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.dhcp_servers import (
@@ -139,7 +138,6 @@ class DrillExecutor:
         self._must_judge_side_effects = False
         self._errors: list[BaseException] = []
         self._fault_context = ExitStack()
-        self._consoles = ConsoleRecorder(site, log, clock.inner)
         (self._pods,) = (item for item in self._measurements if isinstance(item, PodOutageTimer))
         self._resolvers = DnsOutageTimer(site, drill.hosts.baselines)
 
@@ -153,8 +151,6 @@ class DrillExecutor:
         self._resolvers.start()
         self._arm(plan)
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
-            after = (down for _, later in self._follow_ups.planned for down in later.nodes_down)
-            self._consoles.start_recording((*plan.nodes_down, *after))
             for measurement in self._measurements:
                 measurement.on_injecting()
             self._drill.began_at = self._clock.monotonic()
@@ -229,7 +225,7 @@ class DrillExecutor:
 
     def _abort_conditions(self, plan: FaultPlan) -> list[Condition]:
         """Arm the dead-man timer, and return the abort conditions that apply until the revert."""
-        conditions = [self._halted, self._recorded, self._consoles.abort_if_boot_stuck]
+        conditions = [self._halted, self._recorded]
         conditions += (measurement.abort_reason for measurement in self._measurements)
         conditions.append(self._limit.abort_if_exceeded)
         # A cold start takes everything down on purpose, with the consent of every machine.
@@ -365,8 +361,7 @@ class DrillExecutor:
                 self._drill.downtime_s = held_s
                 log.write("fault.held", withheld_s=round(held_s, 3))
             self._report_errors()
-            # Restart stuck boots only now, when what they were missing may be back.
-            with self._clock.watching_abort_conditions(self._restart_stuck_boots):
+            with self._clock.watching_abort_conditions(self._poll_during_revert):
                 self._follow_ups.roll_back(rollback)
                 if not self._injecting:
                     proof = rollback.disarm_and_close(plan, "untouched")
@@ -399,12 +394,8 @@ class DrillExecutor:
         except Exception as error:  # the rest of the undo must still run
             self.record_error(error)
 
-    def _restart_stuck_boots(self) -> None:
-        """Power-cycle the machines that are stuck in boot.
-
-        It is registered as an abort condition only so that it is polled; it never aborts.
-        """
-        self._consoles.power_cycle_stuck_machines()
+    def _poll_during_revert(self) -> None:
+        """Call ``during_revert``. This is an abort condition only so that waits poll it."""
         for measurement in self._measurements:
             try:
                 measurement.during_revert()
@@ -718,7 +709,6 @@ class DrillExecutor:
         if self._monitors is not None:
             self._monitors.close()
         self._resolvers.stop()
-        self._consoles.stop_and_save_logs()
         close_all(self._measurements)
         self._report_errors()
         self._log.close()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.measurements.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.measurements.base import Measurement
+from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
@@ -14,6 +15,7 @@ from blackstart.drills.engine.measurements.pods import PodOutageTimer
 def create_measurements(drill: DrillContext) -> list[Measurement]:
     """Return a drill's measurements. Their hooks run in this order, and ``close`` in reverse."""
     return [
+        ConsoleRecorder(drill),
         AutomountProbeSuspender(drill),
         DhcpLeaseObserver(drill),
         FailoverObserver(drill),

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import DrillFailed
-from blackstart.drills.engine.consoles import ConsoleRecorder
+from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.safety.journal import read
@@ -135,6 +135,13 @@ class Kept:
         self.forgotten = True
 
 
+def record_a1(site, log=None):
+    plans = [SimpleNamespace(nodes_down=["a1"])]
+    consoles = ConsoleRecorder(SimpleNamespace(site=site, log=log, plans=plans))
+    consoles.on_injecting()
+    return consoles
+
+
 def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_works(
     tmp_path: Path,
 ) -> None:
@@ -142,12 +149,11 @@ def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, runner=Kept(), record_console=lambda host: screen)
-    consoles = ConsoleRecorder(site, None, site.clock)
-    consoles.start_recording(["a1"])
+    consoles = record_a1(site)
     aborted = None
     while aborted is None:
         site.clock.sleep(10)
-        aborted = consoles.abort_if_boot_stuck()
+        aborted = consoles.abort_reason()
     assert "its console shows: 'You are in emergency mode" in str(aborted)
 
 
@@ -156,12 +162,11 @@ def test_host_that_accepts_a_login_is_not_power_cycled_for_console_errors(tmp_pa
     shown = ["", *[SHELL] * 20]
     screen = SimpleNamespace(shown=lambda: shown.pop(0))
     site = replace(made.site, record_console=lambda host: screen)
-    consoles = ConsoleRecorder(site, None, site.clock)
-    consoles.start_recording(["a1"])
+    consoles = record_a1(site)
     for _ in range(10):
         site.clock.sleep(10)
-        assert consoles.abort_if_boot_stuck() is None
-        consoles.power_cycle_stuck_machines()
+        assert consoles.abort_reason() is None
+        consoles.during_revert()
     assert made.world.nodes["a1"].boot == 1
 
 
@@ -182,13 +187,10 @@ def test_last_console_message_is_printed_once_during_a_long_wait_for_boot(
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, SimulatedSiteState).site, record_console=lambda host: screen)
-    consoles = ConsoleRecorder(
-        site, BriefProgressPrinter(site.clock.monotonic, said.append), site.clock
-    )
-    consoles.start_recording(["a1"])
+    consoles = record_a1(site, BriefProgressPrinter(site.clock.monotonic, said.append))
     for _ in range(80):
         site.clock.sleep(10)
-        assert consoles.abort_if_boot_stuck() is None
+        assert consoles.abort_reason() is None
     for line, words in zip(said, quoted, strict=True):
         assert "console of a1: " in line
         assert words in line

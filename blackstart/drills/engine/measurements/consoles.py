@@ -6,13 +6,12 @@ again. Its console shows that within a minute, which saves waiting for every bud
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drivers.base import Clock, ConsoleRecorderProtocol, SiteDrivers
+from blackstart.drivers.base import ConsoleRecorderProtocol
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hosts.stopped_boot import (
     find_boot_stop_line,
@@ -23,7 +22,7 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_log_line, mask_output
 
-LOOK_S = 5.0
+POLL_S = 5.0
 STOPPED_S = paced(30.0)
 """Seconds for which a console must show a fatal line before the boot counts as stuck."""
 ANSWER_S = paced(5.0)
@@ -45,36 +44,30 @@ class _MachineConsole:
 
     line: str = ""
     since: float = 0.0
-    told: bool = False
+    is_reported: bool = False
     restarted: bool = False
 
 
 @dataclass
-class ConsoleRecorder:
-    """Records serial consoles from injection until the drill ends.
+class ConsoleRecorder(Measurement):
+    """Records serial consoles from injection until the drill ends."""
 
-    ``clock`` must be the underlying clock, which never raises ``DrillAborted``.
-    """
-
-    site: SiteDrivers
-    log: DrillLogWriter
-    clock: Clock
     _machines: dict[str, _MachineConsole] = field(default_factory=dict)
     _began_at: float = 0.0
     _polled_at: float = 0.0
 
-    def start_recording(self, hosts: Iterable[str]) -> None:
-        """Start recording the console of each of these hosts that has one."""
-        for host in dict.fromkeys(hosts):
+    def on_injecting(self) -> None:
+        """Start recording the console of each node that goes down and has one."""
+        for host in dict.fromkeys(node for plan in self.drill.plans for node in plan.nodes_down):
             recording = self.site.record_console(host)
             if recording is not None:
                 self._machines[host] = _MachineConsole(recording)
-        self._began_at = self._polled_at = self.clock.monotonic()
+        self._began_at = self._polled_at = self.site.clock.monotonic()
 
-    def abort_if_boot_stuck(self) -> DrillAborted | None:
+    def abort_reason(self) -> DrillAborted | None:
         """Return an error that aborts and fails the drill if a machine is stuck in boot."""
         for host, machine in self._find_stuck_boots():
-            machine.told = True
+            machine.is_reported = True
             return DrillAborted(
                 EngineVerdictReason.BOOT_STOPPED,
                 host,
@@ -83,45 +76,45 @@ class ConsoleRecorder:
             )
         return None
 
-    def power_cycle_stuck_machines(self) -> None:
+    def during_revert(self) -> None:
         """Power-cycle each machine whose boot is stuck, at most once.
 
-        This is called during the rollback, when whatever the boot was missing may be available
-        again.
+        Only now can that help, because whatever the boot was missing may be available again.
         """
         for host, machine in self._find_stuck_boots():
             machine.restarted = True
-            if not machine.told:
+            if not machine.is_reported:
                 self.log.record_failure(
                     EngineVerdictReason.BOOT_STOPPED, host, _stuck_boot_message(host, machine)
                 )
-            said = "its boot was stuck, so it was power-cycled"
+            outcome = "its boot was stuck, so it was power-cycled"
             try:
                 self.site.power.power_cycle(host)
             except Exception as error:  # even a bug must not stop the revert
-                said = (
+                outcome = (
                     "its boot is stuck and power-cycling it failed; switch it off and on by "
                     f"hand: {describe_error(error)}"
                 )
-            self.log.write("boot.stopped", host=host, line=machine.line, then=said)
-            self.log.note(f"{host}: {said}")
+            self.log.write("boot.stopped", host=host, line=machine.line, then=outcome)
+            self.log.note(f"{host}: {outcome}")
 
     def _find_stuck_boots(self) -> list[tuple[str, _MachineConsole]]:
         """Return the machines that are stuck in boot, refuse logins and were not restarted yet."""
-        now = self.clock.monotonic()
-        if not self._machines or now - self._polled_at < LOOK_S:
+        now = self.site.clock.monotonic()
+        if not self._machines or now - self._polled_at < POLL_S:
             return []
         self._polled_at = now
         for host, machine in self._machines.items():
-            shown = machine.recording.shown()
+            output = machine.recording.shown()
             if machine.before is None:
-                machine.before = machine.quoted = len(shown)
+                machine.before = machine.quoted = len(output)
                 machine.quoted_at = now
             if now - machine.quoted_at >= QUOTE_S:
-                self._show_console_line(host, machine, shown, now)
-            line = mask_log_line(find_boot_stop_line(shown[machine.before :]))
+                self._show_console_line(host, machine, output, now)
+            line = mask_log_line(find_boot_stop_line(output[machine.before :]))
             if line != machine.line:
-                machine.line, machine.since = line, now
+                machine.line = line
+                machine.since = now
         return [
             (host, machine)
             for host, machine in self._machines.items()
@@ -132,16 +125,16 @@ class ConsoleRecorder:
         ]
 
     def _show_console_line(
-        self, host: str, machine: _MachineConsole, shown: str, now: float
+        self, host: str, machine: _MachineConsole, output: str, now: float
     ) -> None:
         """Show a recent console line of a machine that is slow to boot."""
-        new = shown[machine.quoted :].strip()
+        new = output[machine.quoted :].strip()
         line = find_waiting_console_line(new)
         if new and not line and now - self._began_at >= LONG_S and not waits_for_login(new):
             line = new.splitlines()[-1]
         machine.quoted_at = now
         if line:
-            machine.quoted = len(shown)
+            machine.quoted = len(output)
             quoted = mask_log_line(" ".join(line.split()))[:160]
             self.log.note(
                 ProgressMessage(f"console of {host}: {quoted!r}", ProgressMessageKind.WAITING)
@@ -155,7 +148,7 @@ class ConsoleRecorder:
         except DriverError:
             return False
 
-    def stop_and_save_logs(self) -> None:
+    def close(self) -> None:
         """Stop recording, and save each console log in the drill's directory."""
         while self._machines:
             host, machine = self._machines.popitem()
