@@ -31,7 +31,7 @@ from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forec
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.measurements.base import Recovery, close_all
-from blackstart.drills.engine.measurements.pods import PodOutageTimer
+from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.preflight import (
     ApprovedDrillContext,
     stop_conditions,
@@ -42,7 +42,6 @@ from blackstart.drills.engine.reminder import (
     describe_wait_condition,
     wait_reporter,
 )
-from blackstart.drills.engine.resolver_probes import DnsOutageTimer
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import is_failure, judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
@@ -81,7 +80,6 @@ from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKin
 from blackstart.drills.workloads.judge import FaultWindow
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages import service_outages
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.host_comparison import service_path
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -124,7 +122,6 @@ class DrillExecutor:
         self._monitors = admitted.monitors
         self._workloads = admitted.workloads
         self._workload_judgements: list[Judgement] = []
-        self._services_back_s = 0.0
         self._forecaster = forecaster
         self._log = log
         self._site_lease = lease
@@ -138,8 +135,9 @@ class DrillExecutor:
         self._must_judge_side_effects = False
         self._errors: list[BaseException] = []
         self._fault_context = ExitStack()
-        (self._pods,) = (item for item in self._measurements if isinstance(item, PodOutageTimer))
-        self._resolvers = DnsOutageTimer(site, drill.hosts.baselines)
+        (self._outages,) = (
+            item for item in self._measurements if isinstance(item, ServiceOutageRecorder)
+        )
 
     # -- the fault ------------------------------------------------------------------
 
@@ -148,7 +146,6 @@ class DrillExecutor:
         fault, plan = self._fault, self._plan
         named = {"fault": plan.fault, "target": plan.target}
         self._fault_context.enter_context(normal_timeouts())
-        self._resolvers.start()
         self._arm(plan)
         with self._log.phase("inject", f"{fault.name} {fault.target}"):
             for measurement in self._measurements:
@@ -557,7 +554,6 @@ class DrillExecutor:
             judging.judge(invariants, evidence, hosts)
             judging.report_judgements(monitors.judgements() if monitors else ())
             judging.report_judgements(self._suites.judgements if self._suites else ())
-            judging.report_judgements(self._resolvers.judge())
         elif ending is FaultEnding.ASSERTION_FAILED:
             judging.judge_site(harm_invariants(invariants), evidence, self._states.records)
         elif ending is FaultEnding.ABORTED:
@@ -615,8 +611,6 @@ class DrillExecutor:
         # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
         deadlines |= dict.fromkeys(self._drill.stopped_guests, counted_from)
         judging.wait_for_hosts(self._states, deadlines)
-        self._resolvers.wait(self._states.records, deadlines)
-        self._record_service_outages()
         has_losses = bool(self._drill.unrecovered) or self._states.has_losses
         recovery = Recovery(
             counted_from, counted_from + self._terms.budget_s, deadlines, has_losses
@@ -648,7 +642,7 @@ class DrillExecutor:
         own = (deadlines[name] for name in self._monitors.downtime.affected if name in deadlines)
         probes_back_at = self._drill.recovery_ended_at - self._site.inventory.hold
         recovered_at = max(
-            counted_from, probes_back_at, self._drill.began_at + self._services_back_s
+            counted_from, probes_back_at, self._drill.began_at + self._outages.last_return_s
         )
         to_wall = self._drill.began_wall - self._drill.began_at
         outage = OutageTimes(
@@ -666,27 +660,6 @@ class DrillExecutor:
     @property
     def _targets(self) -> set[str]:
         return {self._plan.target, *self._drill.blast_radius}
-
-    def _record_service_outages(self) -> None:
-        """Journal the outage of each compared service; the timing of twins means nothing."""
-        if self._site.twin:
-            return
-        outages = self._states.timer.outages(
-            self._targets,
-            self._drill.began_at,
-            self._drill.downtime_s,
-            self._plan.extra_downtime_s,
-            self._follow_ups.dhcp_clients,
-        )
-        outages = self._pods.refine(outages)
-        timed = [*self._resolvers.add_to(outages, self._drill.began_at)]
-        times = (service.upper_s or 0.0 for host in timed for service in host.services)
-        self._services_back_s = max(times, default=0.0)
-        if hosts := [host.model_dump(mode="json") for host in timed]:
-            self._log.write(service_outages.STEP, hosts=hosts)
-        measured = self._resolvers.outages(timed, self._drill.began_at)
-        if resolvers := [resolver.model_dump(mode="json") for resolver in measured]:
-            self._log.write(service_outages.RESOLVERS_STEP, resolvers=resolvers)
 
     def _judge_unrecovered(self) -> None:
         """Mark the drill as unproven if all invariants passed but a target did not recover."""
@@ -708,7 +681,6 @@ class DrillExecutor:
             self._watch.save(series)
         if self._monitors is not None:
             self._monitors.close()
-        self._resolvers.stop()
         close_all(self._measurements)
         self._report_errors()
         self._log.close()

@@ -10,15 +10,22 @@ from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
+from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
+from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 
 
 def create_measurements(drill: DrillContext) -> list[Measurement]:
     """Return a drill's measurements. Their hooks run in this order, and ``close`` in reverse."""
+    pods = PodOutageTimer(drill)
+    resolvers = DnsOutageTimer(drill)
+    service_outages = ServiceOutageRecorder(drill, pods, resolvers)
     return [
         ConsoleRecorder(drill),
         AutomountProbeSuspender(drill),
         DhcpLeaseObserver(drill),
+        service_outages,
         FailoverObserver(drill),
         MemorySampler(drill),
-        PodOutageTimer(drill),
+        pods,
+        resolvers,
     ]

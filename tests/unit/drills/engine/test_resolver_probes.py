@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import dns.rcode
 import pytest
 
-from blackstart.drills.engine import resolver_probes
-from blackstart.drills.engine.resolver_probes import DnsOutageTimer, find_resolvers
+from blackstart.drills.engine.measurements import resolvers
+from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer, find_resolvers
 from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.time import SystemClock
 from blackstart.model.outages.service_outages import HostOutages
@@ -41,7 +41,7 @@ def test_only_undeclared_resolvers_on_machines_of_the_site_are_probed(keys, expe
 
 async def start_probes(monkeypatch, server, *, twin=False):
     for name, value in {"DNS_PORT": server.port, "RATE_HZ": 5.0, "GRACE_S": 0.0}.items():
-        monkeypatch.setattr(resolver_probes, name, value)
+        monkeypatch.setattr(resolvers, name, value)
     inventory = two_nodes(
         guests={"pihole": {"vmid": 153, "node": "a1", "address": LOOPBACK, "mac": MAC}}
     )
@@ -54,7 +54,8 @@ async def start_probes(monkeypatch, server, *, twin=False):
         names=DnsQueryClient(port=server.port, timeout_s=0.2),
         circumstances=SimpleNamespace(describe_local_machine=lambda: unknown_fact("ip", "none")),
     )
-    probes = DnsOutageTimer(site, {"a2": state(name_servers=(LOOPBACK,))})
+    hosts = SimpleNamespace(baselines={"a2": state(name_servers=(LOOPBACK,))}, records={})
+    probes = DnsOutageTimer(SimpleNamespace(site=site, hosts=hosts))
     await asyncio.to_thread(probes.start)
     await asyncio.sleep(0.3)
     return probes
@@ -63,16 +64,16 @@ async def start_probes(monkeypatch, server, *, twin=False):
 async def test_outage_is_measured_and_added_to_the_recovery_of_the_node(monkeypatch):
     async with DnsServer(ZONE) as server:
         probes = await start_probes(monkeypatch, server)
-        began_at = probes.site.clock.monotonic()
+        began_at = probes.drill.began_at = probes.site.clock.monotonic()
         server.rcode = dns.rcode.SERVFAIL
         await asyncio.sleep(0.7)
         server.rcode = dns.rcode.NOERROR
         length_s = probes.site.clock.monotonic() - began_at
-        await asyncio.to_thread(probes.wait, {}, {"a1": began_at + 30})
-    (host,) = probes.add_to([HostOutages(host="a1", budget_s=60)], began_at)
-    (outage,) = probes.outages([host], began_at)
+        await asyncio.to_thread(probes.wait_until_back, {"a1": began_at + 30})
+    (host,) = probes.add_to([HostOutages(host="a1", budget_s=60)])
+    (outage,) = probes.outages([host])
     assert 0 < outage.away_s[0] <= length_s <= outage.away_s[1]
-    assert (host.services[0].service, [*probes.judge()]) == ("resolver pihole", [])
+    assert (host.services[0].service, [*probes.judge(None)]) == ("resolver pihole", [])
 
 
 @pytest.mark.parametrize(("is_stopped", "failed"), [(True, ["pihole"]), (False, [])])
@@ -85,8 +86,8 @@ async def test_silent_resolver_fails_but_one_without_its_upstream_does_not(
         if is_stopped:
             await server.stop()
         await asyncio.sleep(0.8)
-        await asyncio.to_thread(probes.wait, {}, {})
-    assert [judgement.target for judgement in probes.judge()] == failed
+        await asyncio.to_thread(probes.wait_until_back, {})
+    assert [judgement.target for judgement in probes.judge(None)] == failed
 
 
 @pytest.mark.parametrize(("twin", "queries"), [(False, 1), (True, 0)])
@@ -96,8 +97,8 @@ async def test_twin_and_resolver_that_refuses_this_computer_are_not_probed(
     async with DnsServer(ZONE) as server:
         server.rcode = dns.rcode.REFUSED
         probes = await start_probes(monkeypatch, server, twin=twin)
-        probes.wait({}, {})
-    assert (len(server.asked), [*probes.judge()]) == (queries, [])
+        probes.wait_until_back({})
+    assert (len(server.asked), [*probes.judge(None)]) == (queries, [])
 
 
 async def test_refused_query_is_not_repeated_at_once():

@@ -12,9 +12,9 @@ from datetime import UTC, datetime
 from functools import cached_property
 from math import inf
 
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.pods import with_probed_times
-from blackstart.drills.invariants.came_back import HostStatesAroundFault
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.time import wait_for
 from blackstart.model.network.address_map import MachineAddressIndex
 from blackstart.model.outages.samples import (
@@ -54,9 +54,9 @@ def find_resolvers(
     if not inventory.compare.requests or DNS_PORT in inventory.compare.exclude_ports:
         return {}
     names = dict.fromkeys(local, "")
-    for state in (own for host in states.values() for own in with_guests(host)):
+    for state in (state for host in states.values() for state in with_guests(host)):
         configured = dict.fromkeys(state.name_servers.value or (), "")
-        for address, name in (configured | _own_servers(state) | site_resolvers(state)).items():
+        for address, name in (configured | _hosted_servers(state) | site_resolvers(state)).items():
             names[address] = names.get(address) or name
     declared = inventory.dns.servers.values() if inventory.dns and inventory.dns.names else ()
     for server in declared:
@@ -70,7 +70,7 @@ def find_resolvers(
     }
 
 
-def _own_servers(state: HostState) -> dict[str, str]:
+def _hosted_servers(state: HostState) -> dict[str, str]:
     """Return a name for each of a host's DNS servers that has answered this computer."""
     return {
         exchange.question.address: exchange.question.name
@@ -82,8 +82,8 @@ def _own_servers(state: HostState) -> dict[str, str]:
 
 def _is_directly_reachable(text: str, machines: MachineAddressIndex, inventory: Inventory) -> bool:
     """Return whether an address leads from here to the site. Behind a tunnel, it may not."""
-    address, machine = address_or_none(text), machines.machine_at(text)
-    node = inventory.nodes.get(machines.node_of(machine or ""))
+    address = address_or_none(text)
+    node = inventory.nodes.get(machines.node_of(machines.machine_at(text) or ""))
     if address is None or node is None or address.is_link_local:
         return False
     return not node.address.is_loopback and str(node.address) not in behind_jump_hosts(inventory)
@@ -96,11 +96,9 @@ async def _responding(probes: Sequence[DnsResolverProbe]) -> list[DnsResolverPro
 
 
 @dataclass
-class DnsOutageTimer:
-    """Times the resolvers that the hosts with these ``states`` run or use, and this computer's."""
+class DnsOutageTimer(Measurement):
+    """Times the resolvers that the hosts run or use, and this computer's."""
 
-    site: SiteDrivers
-    states: Mapping[str, HostState]
     _runner: ProbeRunner | None = None
     _series: tuple[ProbeSeries, ...] = ()
     _addresses: Collection[str] = ()
@@ -108,7 +106,7 @@ class DnsOutageTimer:
 
     @cached_property
     def _machines(self) -> MachineAddressIndex:
-        return site_map(self.site.inventory, self.states)
+        return site_map(self.site.inventory, self.drill.hosts.baselines)
 
     def _machine_at(self, address: str) -> str:
         return self._machines.machine_at(address) or address
@@ -116,11 +114,11 @@ class DnsOutageTimer:
     def start(self) -> None:
         """Begin to query each resolver once a second. This does nothing on twins or in memory."""
         site = self.site
-        if site.twin or site.simulated or not self.states:
+        if site.twin or site.simulated or not self.drill.hosts.baselines:
             return
         here = site.circumstances.describe_local_machine().value
         self._addresses = names = find_resolvers(
-            site.inventory, self.states, here.resolvers if here else ()
+            site.inventory, self.drill.hosts.baselines, here.resolvers if here else ()
         )
         timeout_s = site.inventory.probing.timeout
         probes = [
@@ -144,15 +142,16 @@ class DnsOutageTimer:
 
         return wait_for(clock, poll_silent, bound_s=inf, poll_s=0.1) or []
 
-    def wait(
-        self, records: Mapping[str, HostStatesAroundFault], deadlines: Mapping[str, float]
-    ) -> None:
+    def wait_until_back(self, deadlines: Mapping[str, float]) -> None:
         """Wait for the resolvers whose loss no host reports, until their machines' deadlines."""
         if self._runner is None:
             return
-        inventory, wall = self.site.inventory, self.site.clock.wall()
-        silent = [own for own in self._runner.subjects() if self._runner.held(own) is None]
-        explained = {*self._explained_machines(records)} if silent else set()
+        inventory = self.site.inventory
+        wall = self.site.clock.wall()
+        silent = [
+            address for address in self._runner.subjects() if self._runner.held(address) is None
+        ]
+        explained = {*self._explained_machines()} if silent else set()
         awaited = {
             address: deadlines.get(machine, deadlines.get(self._machines.node_of(machine), 0.0))
             for address in silent
@@ -165,14 +164,14 @@ class DnsOutageTimer:
             for address in self._wait_for(self._runner, awaited)
             if not self.site.names.ask(address, "localhost").known
         ]
-        self.stop()
+        self.close()
         broken = {series.subject for series in self._series if series.broken}
         self._lost = sorted({*self._lost} - broken)
 
-    def _explained_machines(self, records: Mapping[str, HostStatesAroundFault]) -> Iterator[str]:
+    def _explained_machines(self) -> Iterator[str]:
         """Yield the machines whose DNS a comparison has found down, even if that is tolerated."""
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
-        for host, record in records.items():
+        for host, record in self.drill.hosts.records.items():
             result = record.assess(self.site.inventory, host, today)
             if record.before and not result:
                 yield from (
@@ -185,13 +184,13 @@ class DnsOutageTimer:
                 elif entry.question is VerdictCategory.DNS:
                     yield entry.guest or host
 
-    def stop(self) -> None:
+    def close(self) -> None:
         """Stop querying. Later calls do nothing."""
         if self._runner is not None:
             self._series = tuple(map(_without_lost_datagrams, self._runner.stop()))
             self._runner = None
 
-    def judge(self) -> Iterator[Judgement]:
+    def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
         """Yield a failure for each resolver that only this computer has lost."""
         for address in self._lost:
             machine = self._machine_at(address)
@@ -204,16 +203,16 @@ class DnsOutageTimer:
                 evidence=(f"to tolerate this, use the path 'hosts/{machine}/resolver'",),
             )
 
-    def add_to(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[HostOutages]:
+    def add_to(self, hosts: Iterable[HostOutages]) -> Iterator[HostOutages]:
         """Add each resolver in a guest to its node's outages, so that the recovery includes it."""
         probed = (
             series.model_copy(update={"subject": f"{node} {RESOLVER}{machine}"})
             for series in self._series
             if (node := self._machines.nodes.get(machine := self._machine_at(series.subject)))
         )
-        return with_probed_times([*hosts], probed, began_at)
+        return with_probed_times([*hosts], probed, self.drill.began_at)
 
-    def outages(self, hosts: Iterable[HostOutages], began_at: float) -> Iterator[DnsResolverOutage]:
+    def outages(self, hosts: Iterable[HostOutages]) -> Iterator[DnsResolverOutage]:
         """Yield each resolver's result. ``hosts`` supply the deliberate downtime of its node."""
         excluded_s = {host.host: host.excluded_s for host in hosts}
         probed = {series.subject: series for series in self._series}
@@ -223,8 +222,8 @@ class DnsOutageTimer:
             if address in self._lost:
                 record = record.model_copy(update={"result": "lost"})
             elif address in probed:
-                counted_from = began_at + excluded_s.get(self._machines.node_of(machine), 0.0)
-                record = _with_times(record, probed[address], counted_from)
+                downtime_s = excluded_s.get(self._machines.node_of(machine), 0.0)
+                record = _with_times(record, probed[address], self.drill.began_at + downtime_s)
             yield record
 
 
@@ -245,7 +244,7 @@ def _with_times(
     if not (samples and samples[-1].ok) or series.broken:
         return record
     periods = outages(samples, longest_silence_s(series.period_s))
-    bounds = [(own.lower_s, own.upper_s) for own in periods if own.upper_s is not None]
+    bounds = [(period.lower_s, period.upper_s) for period in periods if period.upper_s is not None]
     if bounds and (ended_at := periods[-1].ended_at) is not None:
         times = {"away_s": max(bounds), "back_s": round(max(ended_at - counted_from, 0.0), 1)}
         return record.model_copy(update={"result": "back", **times})

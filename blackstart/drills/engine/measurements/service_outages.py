@@ -1,0 +1,43 @@
+"""Journal the outage of each compared service, from the hosts' reads and from probes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from blackstart.drills.engine.measurements.base import Measurement, Recovery
+from blackstart.drills.engine.measurements.pods import PodOutageTimer
+from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
+from blackstart.model.outages.service_outages import RESOLVERS_STEP, STEP
+
+
+@dataclass
+class ServiceOutageRecorder(Measurement):
+    """Combines the times from the hosts' reads with those of the pods and the resolvers."""
+
+    pods: PodOutageTimer
+    resolvers: DnsOutageTimer
+    last_return_s: float = 0.0
+    """The seconds from the injection until the last service was back."""
+
+    def wait(self, recovery: Recovery) -> None:
+        """Wait for the resolvers, and journal all outages. The timing of twins means nothing."""
+        drill = self.drill
+        if self.site.twin:
+            return
+        self.resolvers.wait_until_back(recovery.machine_deadlines)
+        read_outages = drill.hosts.timer.outages(
+            {drill.plan.target, *drill.blast_radius},
+            drill.began_at,
+            drill.downtime_s,
+            drill.plan.extra_downtime_s,
+            drill.follow_ups.dhcp_clients,
+        )
+        outages = [*self.resolvers.add_to(self.pods.refine(read_outages))]
+        times = (service.upper_s or 0.0 for host in outages for service in host.services)
+        self.last_return_s = max(times, default=0.0)
+        if outages:
+            self.log.write(STEP, hosts=[host.model_dump(mode="json") for host in outages])
+        if resolvers := [
+            resolver.model_dump(mode="json") for resolver in self.resolvers.outages(outages)
+        ]:
+            self.log.write(RESOLVERS_STEP, resolvers=resolvers)
