@@ -12,8 +12,8 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.engine.monitors import DrillMonitoringReader
-from blackstart.drills.engine.silences import AlertSilencer, end_silences
+from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
+from blackstart.drills.engine.measurements.silences import AlertSilencer, end_silences
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.time import SystemClock, every
 from blackstart.observe.monitors.alerting import OutageScope
@@ -103,7 +103,7 @@ def start(directory, wiki):
 
 def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch):
     monkeypatch.setenv("PROMETHEUS_PASSWORD", PASSWORD)
-    monkeypatch.setattr("blackstart.drills.engine.monitors.POLL_S", 0.5)
+    monkeypatch.setattr("blackstart.drills.engine.measurements.monitors.POLL_S", 0.5)
     entry = {
         "kind": "prometheus",
         "host": "mon",
@@ -129,12 +129,13 @@ def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch
             return {own.name: own.suppressed_by for own in reader.read([router])[0].routings}
 
         until(is_ready)
-        monitors = DrillMonitoringReader(site, reader, log, OutageScope(["app"], ["app"]))
-        monitors.start({}, 60)
+        drill = SimpleNamespace(site=site, log=log, hosts=SimpleNamespace(baselines={}, records={}))
+        monitors = DrillMonitoringReader(drill, reader, OutageScope(["app"], ["app"]), None)
+        monitors.start()
         wiki.is_up, wiki.broke_at = False, time.time()
         until(lambda: "HostDown" in routings())
         wiki.is_up, now = True, time.time()
-        monitors.wait(OutageTimes(wiki.broke_at, wiki.broke_at, now, now + 4), {})
+        monitors._wait_for_agreement(OutageTimes(wiki.broke_at, wiki.broke_at, now, now + 4))
 
         AlertSilencer(reader, log).create(reader.read(reader.servers()), ["app"], time.time() + 60)
         assert routings() == {"ProbeFailed": "a silence", "Elsewhere": ""}

@@ -57,6 +57,8 @@ class DrillContext:
     """The site's facts before the fault."""
     min_duration_s: float
     """How long the fault must stay active, even if the scenario's block is shorter."""
+    block_hold_s: float
+    """How long the scenario's block certainly holds the fault."""
     workloads: Sequence[Workload]
     suites: Sequence[PytestSuite]
 

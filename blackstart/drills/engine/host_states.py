@@ -30,6 +30,7 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.fixes import append_fix
+from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.cluster import Cluster
@@ -271,6 +272,11 @@ class DrillHostStates:
         """Read each host without waiting for its recovery, after a drill that ended early."""
         waits = self._begin_waits({})
         self._read({name: replace(wait, announce=None) for name, wait in waits.items()})
+
+    def add_monitoring(self, results: MonitoringComparison) -> None:
+        """Add the monitors' results, so that each loss names the checks that it explains."""
+        for name, record in self._records.items():
+            self._records[name] = replace(record, monitors=results)
 
     def judge_damage(self) -> Iterator[Judgement]:
         """Report the file systems that the last read found damaged."""

@@ -28,7 +28,6 @@ from blackstart.drills.engine.last_reads import (
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.measurements.base import Measurement, close_all
 from blackstart.drills.engine.measurements.registry import create_measurements
-from blackstart.drills.engine.monitors import DrillMonitoringReader, monitors_of
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import STEADY_S, RecoveryWaiter
 from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
@@ -180,7 +179,6 @@ class ApprovedDrillContext:
     measurements: list[Measurement]
     workloads: DrillWorkloads
     suites: DrillTestSuiteRunner | None = None
-    monitors: DrillMonitoringReader | None = None
 
 
 def stop_conditions(
@@ -279,7 +277,6 @@ class DrillPreflight:
         """
         with self._journalling_refusal():
             drill = self._plan_and_run_guards()
-            monitors_of(self.site, self.log, drill.plans, drill.before)
             for measurement in create_measurements(drill):
                 measurement.describe()
             self._begin_forecast(drill)()
@@ -299,27 +296,23 @@ class DrillPreflight:
         with self._journalling_refusal():
             drill = self._plan_and_run_guards()
             drill.follow_ups.validate()
-            monitors = monitors_of(self.site, self.log, drill.plans, drill.before)
             suites = DrillTestSuiteRunner(self.site, self.log, self.clock, self.suites, self.faults)
             measurements = create_measurements(drill)
             try:
-                self._prepare(drill, measurements, monitors, suites)
+                self._prepare(drill, measurements, suites)
             except BaseException:
                 # A write error must not replace the error being raised.
                 self.log.rolling_back = True
                 drill.probes.stop()
                 self.workloads.close()
-                if monitors is not None:
-                    monitors.close()
                 close_all(measurements)
                 raise
-        return ApprovedDrillContext(drill, measurements, self.workloads, suites, monitors)
+        return ApprovedDrillContext(drill, measurements, self.workloads, suites)
 
     def _prepare(
         self,
         drill: DrillContext,
         measurements: Sequence[Measurement],
-        monitors: DrillMonitoringReader | None,
         suites: DrillTestSuiteRunner,
     ) -> None:
         for measurement in measurements:
@@ -342,11 +335,6 @@ class DrillPreflight:
                     measurement.require_steady_state()
                 self.wait_for_steady_baseline(drill.probes.session)
             end_forecast()
-            if monitors is not None:
-                held_s = (
-                    max(drill.min_duration_s, self.holds.certain_s) + drill.plan.planned_downtime_s
-                )
-                monitors.start(drill.hosts.records, held_s + self.terms.budget_s)
             for measurement in measurements:
                 measurement.start()
             self.lease.confirm()
@@ -431,6 +419,7 @@ class DrillPreflight:
             plans=plans,
             before=before,
             min_duration_s=tuned.hold_s,
+            block_hold_s=self.holds.certain_s,
             workloads=self.workloads.declared,
             suites=self.suites,
         )

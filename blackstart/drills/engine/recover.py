@@ -15,8 +15,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from blackstart.drills.engine.measurements.silences import end_silences
 from blackstart.drills.engine.rollback import FaultRollbackRunner
-from blackstart.drills.engine.silences import end_silences
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, adapt_to_target
 from blackstart.drills.faults.moved_nodes import MovedNodeReport, find_moved_nodes
 from blackstart.drills.faults.planned_undo import undo_host

@@ -31,7 +31,6 @@ from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forec
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.measurements.base import Recovery, close_all
-from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.preflight import (
     ApprovedDrillContext,
     stop_conditions,
@@ -86,7 +85,6 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.pace import normal_timeouts, paced
 from blackstart.runtime.invocation import blackstart_command
 
@@ -119,7 +117,6 @@ class DrillExecutor:
         self._before, self._watch = drill.before, drill.probes
         self._states = drill.hosts
         self._suites = admitted.suites
-        self._monitors = admitted.monitors
         self._workloads = admitted.workloads
         self._workload_judgements: list[Judgement] = []
         self._forecaster = forecaster
@@ -135,9 +132,6 @@ class DrillExecutor:
         self._must_judge_side_effects = False
         self._errors: list[BaseException] = []
         self._fault_context = ExitStack()
-        (self._outages,) = (
-            item for item in self._measurements if isinstance(item, ServiceOutageRecorder)
-        )
 
     # -- the fault ------------------------------------------------------------------
 
@@ -484,10 +478,6 @@ class DrillExecutor:
         for measurement in self._measurements:
             measurement.on_recovery_end()
         self._stop_probes(confirmed_at)
-        if self._monitors is not None and (
-            self._drill.unrecovered or not drill.ending.awaits_recovery
-        ):
-            self._monitors.silences.end()
         with self._log.phase("judge", "checking the invariants and looking for unexpected changes"):
             judging = InvariantEvaluator(self._site, self._log)
             if drill.ending.awaits_recovery:
@@ -549,19 +539,13 @@ class DrillExecutor:
             if measurement.is_judged_first:
                 judging.report_judgements(measurement.judge(evidence))
         if ending is FaultEnding.COMPLETED:
-            monitors, hosts = self._monitors, self._states.records
-            hosts = monitors.with_results(hosts) if monitors else hosts
-            judging.judge(invariants, evidence, hosts)
-            judging.report_judgements(monitors.judgements() if monitors else ())
+            judging.judge(invariants, evidence, self._states.records)
             judging.report_judgements(self._suites.judgements if self._suites else ())
         elif ending is FaultEnding.ASSERTION_FAILED:
             judging.judge_site(harm_invariants(invariants), evidence, self._states.records)
         elif ending is FaultEnding.ABORTED:
             judging.judge_harm(invariants, evidence)
             judging.judge_hosts_after_early_end(self._states)
-            has_failed = any(item.verdict is Verdict.FAIL for item in self._log.verdicts)
-            if self._monitors is not None and has_failed:
-                self._monitors.report_early_failure(self._drill.began_wall)
         for measurement in judged:
             if not measurement.is_judged_first:
                 judging.report_judgements(measurement.judge(evidence))
@@ -617,7 +601,6 @@ class DrillExecutor:
         )
         for measurement in self._measurements:
             measurement.wait(recovery)
-        self._wait_for_monitors(deadlines, counted_from)
         if self._suites is not None:
             self._suites.wait_until_passing(counted_from + self._terms.budget_s)
         self._wait_for_workloads(counted_from)
@@ -634,24 +617,6 @@ class DrillExecutor:
         self._workload_judgements = self._workloads.wait_and_judge(
             window, has_site_failed=bool(self._drill.unrecovered) or self._states.has_losses
         )
-
-    def _wait_for_monitors(self, deadlines: Mapping[str, float], counted_from: float) -> None:
-        if self._monitors is None:
-            return
-        limit = counted_from + self._terms.budget_s
-        own = (deadlines[name] for name in self._monitors.downtime.affected if name in deadlines)
-        probes_back_at = self._drill.recovery_ended_at - self._site.inventory.hold
-        recovered_at = max(
-            counted_from, probes_back_at, self._drill.began_at + self._outages.last_return_s
-        )
-        to_wall = self._drill.began_wall - self._drill.began_at
-        outage = OutageTimes(
-            began_at=self._drill.began_wall,
-            origin=counted_from + to_wall,
-            recovered_at=recovered_at + to_wall,
-            deadline=min(max(own, default=limit), limit) + to_wall,
-        )
-        self._monitors.wait(outage, self._states.records)
 
     @property
     def _compared_hosts(self) -> frozenset[str]:
@@ -679,8 +644,6 @@ class DrillExecutor:
         self._stop_probes()
         if series := self._workloads.close():
             self._watch.save(series)
-        if self._monitors is not None:
-            self._monitors.close()
         close_all(self._measurements)
         self._report_errors()
         self._log.close()
@@ -752,5 +715,4 @@ class DrillExecutor:
             compared_guests=compared_guests(self._states.records),
             migrated_guests=migrated_guests(self._states.records),
             compared_hosts=self._compared_hosts,
-            alerting=self._monitors.results.alerting if self._monitors else None,
         )

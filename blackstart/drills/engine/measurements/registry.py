@@ -9,6 +9,7 @@ from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
+from blackstart.drills.engine.measurements.monitors import monitors_of
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
@@ -19,13 +20,15 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     pods = PodOutageTimer(drill)
     resolvers = DnsOutageTimer(drill)
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
-    return [
+    measurements = [
         ConsoleRecorder(drill),
         AutomountProbeSuspender(drill),
         DhcpLeaseObserver(drill),
         service_outages,
+        monitors_of(drill, service_outages),
         FailoverObserver(drill),
         MemorySampler(drill),
         pods,
         resolvers,
     ]
+    return [measurement for measurement in measurements if measurement is not None]

@@ -34,9 +34,13 @@ class AlertSilencer:
         checks = [check for snapshot in snapshots for check in snapshot.checks.values()]
         others = {check.instance for check in checks if check.machine not in machines}
         instances = {check.instance for check in checks} - others - {""}
-        servers = [own.server for own in snapshots if own.server.kind == "alertmanager"]
+        servers = [
+            snapshot.server for snapshot in snapshots if snapshot.server.kind == "alertmanager"
+        ]
         problems = [
-            own.problem for own in snapshots if own.error and own.server.kind != "uptime-kuma"
+            snapshot.problem
+            for snapshot in snapshots
+            if snapshot.error and snapshot.server.kind != "uptime-kuma"
         ]
         if problems or not servers:
             raise _refusal("; ".join(problems) or "no Alertmanager was found")
@@ -48,9 +52,9 @@ class AlertSilencer:
             self._servers.append(server)
             try:
                 with parsing():
-                    client, author = self.reader.client(server), _author(self.reader)
+                    client = self.reader.client(server)
                     created = alertmanager.create_silence(
-                        client, author, comment, instances, ends_at
+                        client, _author(self.reader), comment, instances, ends_at
                     )
             except DriverError as error:
                 raise _refusal(f"{server}: {error}") from error
