@@ -31,7 +31,6 @@ from blackstart.drills.engine.measurements.registry import create_measurements
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import STEADY_S, RecoveryWaiter
 from blackstart.drills.engine.strength import FaultBlockDuration, ParameterizedFault, tune
-from blackstart.drills.engine.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
     with_undeclared_containers,
@@ -178,7 +177,6 @@ class ApprovedDrillContext:
     drill: DrillContext
     measurements: list[Measurement]
     workloads: DrillWorkloads
-    suites: DrillTestSuiteRunner | None = None
 
 
 def stop_conditions(
@@ -280,11 +278,6 @@ class DrillPreflight:
             for measurement in create_measurements(drill):
                 measurement.describe()
             self._begin_forecast(drill)()
-            for suite in self.suites:
-                text = f"the testinfra suite {suite.name} must pass before and after the fault"
-                self.log.note(
-                    ProgressMessage(f"{text}; a plan does not run it", ProgressMessageKind.NOTICE)
-                )
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
         return drill.plan, drill.before
 
@@ -296,10 +289,9 @@ class DrillPreflight:
         with self._journalling_refusal():
             drill = self._plan_and_run_guards()
             drill.follow_ups.validate()
-            suites = DrillTestSuiteRunner(self.site, self.log, self.clock, self.suites, self.faults)
             measurements = create_measurements(drill)
             try:
-                self._prepare(drill, measurements, suites)
+                self._prepare(drill, measurements)
             except BaseException:
                 # A write error must not replace the error being raised.
                 self.log.rolling_back = True
@@ -307,13 +299,12 @@ class DrillPreflight:
                 self.workloads.close()
                 close_all(measurements)
                 raise
-        return ApprovedDrillContext(drill, measurements, self.workloads, suites)
+        return ApprovedDrillContext(drill, measurements, self.workloads)
 
     def _prepare(
         self,
         drill: DrillContext,
         measurements: Sequence[Measurement],
-        suites: DrillTestSuiteRunner,
     ) -> None:
         for measurement in measurements:
             measurement.describe()
@@ -325,7 +316,6 @@ class DrillPreflight:
         self._read_baselines(drill)
         conditions = stop_conditions(self.site, self.terms, self.log, self.lease)
         with self.clock.watching_abort_conditions(*conditions):
-            suites.require_steady_state()
             for measurement in measurements:
                 measurement.after_baselines()
             drill.probes.start()

@@ -116,7 +116,6 @@ class DrillExecutor:
         self._follow_ups = drill.follow_ups
         self._before, self._watch = drill.before, drill.probes
         self._states = drill.hosts
-        self._suites = admitted.suites
         self._workloads = admitted.workloads
         self._workload_judgements: list[Judgement] = []
         self._forecaster = forecaster
@@ -540,7 +539,6 @@ class DrillExecutor:
                 judging.report_judgements(measurement.judge(evidence))
         if ending is FaultEnding.COMPLETED:
             judging.judge(invariants, evidence, self._states.records)
-            judging.report_judgements(self._suites.judgements if self._suites else ())
         elif ending is FaultEnding.ASSERTION_FAILED:
             judging.judge_site(harm_invariants(invariants), evidence, self._states.records)
         elif ending is FaultEnding.ABORTED:
@@ -601,8 +599,6 @@ class DrillExecutor:
         )
         for measurement in self._measurements:
             measurement.wait(recovery)
-        if self._suites is not None:
-            self._suites.wait_until_passing(counted_from + self._terms.budget_s)
         self._wait_for_workloads(counted_from)
 
     def _wait_for_workloads(self, counted_from: float) -> None:

@@ -13,6 +13,7 @@ from blackstart.drills.engine.measurements.monitors import monitors_of
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
+from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 
 
 def create_measurements(drill: DrillContext) -> list[Measurement]:
@@ -22,10 +23,11 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
     measurements = [
         ConsoleRecorder(drill),
-        AutomountProbeSuspender(drill),
         DhcpLeaseObserver(drill),
         service_outages,
         monitors_of(drill, service_outages),
+        DrillTestSuiteRunner(drill),
+        AutomountProbeSuspender(drill),  # after the suites, which may trigger a mount
         FailoverObserver(drill),
         MemorySampler(drill),
         pods,

@@ -59,7 +59,7 @@ def run_drill(harness, sshd, tmp_path, monkeypatch, last_reads):
     """Return a function that runs a drill; each run of its suite sees the next of ``states``."""
     runner, file = SshRunner({"a1": sshd.target()}), tmp_path / "test_app.py"
     monkeypatch.setattr(
-        "blackstart.drills.engine.suites.run_suite",
+        "blackstart.drills.engine.measurements.suites.run_suite",
         lambda _, *args, **kw: run_suite(runner, *args, **kw),
     )
     file.write_text(SUITE.format(states=tmp_path / "states"))
@@ -74,8 +74,8 @@ def run_drill(harness, sshd, tmp_path, monkeypatch, last_reads):
         with drill.fault(reboot("a1")):
             drill.recovers(guests_boot("a1"))
 
-    monkeypatch.setattr("blackstart.drills.engine.suites.LONGEST_RETRY_S", 600.0)
-    monkeypatch.setattr("blackstart.drills.engine.suites.RETRY_S", 200.0)
+    monkeypatch.setattr("blackstart.drills.engine.measurements.suites.LONGEST_RETRY_S", 600.0)
+    monkeypatch.setattr("blackstart.drills.engine.measurements.suites.RETRY_S", 200.0)
     yield drill_with
     runner.close()
 
