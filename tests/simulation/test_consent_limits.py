@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
@@ -20,7 +21,9 @@ from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
 from blackstart import api
+from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.preflight import DrillPreflight
+from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import adapt_to_target
 from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drills.safety.options import DrillOptions
@@ -309,7 +312,9 @@ def plan_drill(case: Case, may_break: dict[str, Any], first: Any = None) -> tupl
     site = replace(site, runner=runner, lists_services=True)
     options = DrillOptions("test", 300.0, "lab", NOWHERE / "one", NOWHERE, NOWHERE, named=True)
     faults = [adapt_to_target(fault, site) for fault in (first, case.fault) if fault]
-    _, plans = DrillPreflight(site, options, faults, None, None, None, None)._plan_faults(site)
+    drill = DrillContext(site, options, Mock(), None, None, faults, FaultBlockDuration())
+    DrillPreflight(drill)._plan_faults(site)
+    plans = drill.plans
     request = SafetyGuardContext(site, options, plans[-1], None, is_follow_up=first is not None)
     return answer("consent", request).refusal or "", plans[-1]
 

@@ -26,6 +26,7 @@ from blackstart.drills.engine.block_tracking import (
     raise_unless_passed,
 )
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
+from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.forecasting import RecoveryForecaster
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
@@ -49,7 +50,6 @@ from blackstart.drills.engine.scenario_result import PendingDrill, ScenarioResul
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.source import ScenarioVariableScope
 from blackstart.drills.engine.strength import FaultBlockDuration
-from blackstart.drills.engine.workloads import DrillWorkloads
 from blackstart.drills.faults.base import Fault, FaultPlan, adapt_to_target
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
@@ -390,10 +390,11 @@ class Drill:
         self, block: FaultContextState, faults: tuple[Fault, ...], holds: FaultBlockDuration
     ) -> Iterator[FaultPlan]:
         """Lock the site and run the phases of one drill, yielding while the fault is active."""
-        name, clock, is_twin = self.site.qualified_name, self.site.clock, self.site.twin
+        name = self.site.qualified_name
+        clock = self.site.clock
         with ExitStack() as stack:
             leases = self.options.leases
-            stop = "press Ctrl-C in its terminal" if is_twin else ""
+            stop = "press Ctrl-C in its terminal" if self.site.twin else ""
             stack.enter_context(
                 hold_site_lock(name, self.options.scenario, clock, leases, stop=stop)
             )
@@ -401,36 +402,36 @@ class Drill:
             if self._started:  # each further drill of a test gets its own directory
                 self.options = replace(self.options, directory=unused_path(self.options.directory))
             log = stack.enter_context(self._logging(faults))
-            own = InterruptibleClock(clock)
+            drill_clock = InterruptibleClock(clock)
             self.site = with_present_placement(self.site)
-            site, self._started = with_progress_marks(self.site, own), True
-            forecaster = None if is_twin else self._forecaster  # twins say nothing about timing
+            site = with_progress_marks(self.site, drill_clock)
+            self._started = True
+            forecaster = None if site.twin else self._forecaster  # twins say nothing about timing
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
-            lease = stack.enter_context(closing(SiteLease(self.site, self.options, log)))
-            admission = DrillPreflight(
+            drill = DrillContext(
                 site,
                 self.options,
-                faults,
                 log,
-                lease,
-                own,
-                DrillWorkloads(site, self.options, log, clock, [*self._workloads.values()]),
-                forecaster,
-                self._suites,
+                drill_clock,
+                stack.enter_context(closing(SiteLease(self.site, self.options, log))),
+                faults,
                 holds,
-                self._last_reads.take(),
-                partial(self._require_targets, block, self._foreseen, faults[0]),
+                [*self._workloads.values()],
+                self._suites,
             )
+            check_baselines = partial(self._require_targets, block, self._foreseen, faults[0])
+            preflight = DrillPreflight(drill, forecaster, self._last_reads.take(), check_baselines)
             if self.options.plan_only:
-                plan, self._before = admission.plan()
+                preflight.plan()
+                self._before = drill.before
                 with self._tolerating_failed_assertions():
-                    yield plan
+                    yield drill.plan
                 self.blocks.reraise_swallowed_error()
                 self._require_targets(block, self._invariants, faults[0])
                 return
-            admitted = admission.admit()
-            plan, self._before = admitted.drill.plan, admitted.drill.before
-            run = self._run = DrillExecutor(admitted, lease, forecaster)
+            preflight.admit()
+            self._before = drill.before
+            run = self._run = DrillExecutor(drill, preflight.measurements, forecaster)
             self._runner = site.runner
             stack.callback(run.end)
             stopped: BaseException | None = None
@@ -438,7 +439,7 @@ class Drill:
                 run.inject()
                 if block.has_custom_code:
                     run.note_block_after_boot()
-                yield plan
+                yield drill.plan
                 self.blocks.reraise_swallowed_error()
                 block.require_recovers_reached()
                 run.hold_for_duration()

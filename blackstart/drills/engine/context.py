@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 
-from blackstart.drills.engine.clock import InterruptibleClock
+from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
 from blackstart.drills.engine.follow_ups import FollowUpFaultInjector
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import ProbeRecording
+from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import Fault, FaultPlan
+from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.workloads.definitions import Workload
 from blackstart.drivers.base import SiteDrivers
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.suites.model import PytestSuite
@@ -44,24 +48,24 @@ class FaultEnding(Enum):
 
 @dataclass
 class DrillContext:
-    """A drill that has passed its guards. Times are on ``clock``, which ``site`` uses too."""
+    """The inputs of one drill, and what has happened so far. Times are on ``clock``."""
 
     site: SiteDrivers
     options: DrillOptions
     log: DrillLogWriter
     clock: InterruptibleClock
+    lease: SiteLease
     faults: Sequence[Fault]
     """The first fault, and then the follow-up faults. ``plans`` has the same order."""
-    plans: Sequence[FaultPlan]
-    before: SiteFacts
-    """The site's facts before the fault."""
-    min_duration_s: float
-    """How long the fault must stay active, even if the scenario's block is shorter."""
-    block_hold_s: float
-    """How long the scenario's block certainly holds the fault."""
-    workloads: Sequence[Workload]
-    suites: Sequence[PytestSuite]
+    block_duration: FaultBlockDuration
+    workloads: Sequence[Workload] = ()
+    suites: Sequence[PytestSuite] = ()
 
+    plans: Sequence[FaultPlan] = ()
+    before: SiteFacts = field(init=False)
+    """The site's facts before the fault."""
+    min_duration_s: float = 0.0
+    """How long the fault must stay active, even if the scenario's block is shorter."""
     began_at: float = 0.0
     began_wall: float = 0.0
     """The time of the injection, like ``began_at``, but in seconds since the epoch."""
@@ -101,6 +105,19 @@ class DrillContext:
         """The state of each host before and after the fault."""
         return DrillHostStates(self.site, self.log, self.options.known_failures())
 
+    def abort_if_halted(self) -> DrillAborted | None:
+        """Return an error if someone has halted the site, or the drill has lost its lease."""
+        name = self.site.qualified_name
+        if reason := halt_reason(self.options.leases, name):
+            return DrillAborted(EngineVerdictReason.HALTED, name, reason)
+        return self.lease.abort_if_halted_or_lost()
+
+    def abort_if_output_lost(self) -> DrillAborted | None:
+        """Return an error if some of the drill's output could not be saved or displayed."""
+        if reason := self.log.describe_lost_output():
+            return DrillAborted(EngineVerdictReason.NOT_RECORDED, self.site.qualified_name, reason)
+        return None
+
     def share_last_reads(self, cache: PreviousDrillFactsCache, snapshot: SiteFacts | None) -> None:
         """Give the next drill those of the last reads that can be its baseline."""
         if self.workloads:  # their effects would count as normal activity
@@ -110,3 +127,20 @@ class DrillContext:
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
         if has_passed and not self.suites:
             cache.facts = snapshot
+
+
+@dataclass
+class DrillComponent:
+    """The base of the classes that work on one drill."""
+
+    drill: DrillContext
+
+    @property
+    def site(self) -> SiteDrivers:
+        """The site's drivers. Each sleep on their clock may raise ``DrillAborted``."""
+        return self.drill.site
+
+    @property
+    def log(self) -> DrillLogWriter:
+        """The drill's journal, files and progress messages."""
+        return self.drill.log

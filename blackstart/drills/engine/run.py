@@ -19,7 +19,7 @@ from blackstart.drills.engine.clock import (
     NeverDownAbortCondition,
     SingleRetryClock,
 )
-from blackstart.drills.engine.context import FaultEnding
+from blackstart.drills.engine.context import DrillContext, FaultEnding
 from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.dhcp_servers import (
     DhcpServerReporter,
@@ -30,10 +30,8 @@ from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forecast
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
-from blackstart.drills.engine.measurements.base import Recovery, close_all
+from blackstart.drills.engine.measurements.base import Measurement, Recovery, close_all
 from blackstart.drills.engine.preflight import (
-    ApprovedDrillContext,
-    stop_conditions,
     with_test_leases,
 )
 from blackstart.drills.engine.reminder import (
@@ -45,7 +43,6 @@ from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import is_failure, judge_error
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.engine.settling import POLLERS, SettleWaiter
-from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import (
     compared_guests,
@@ -76,7 +73,6 @@ from blackstart.drills.invariants.dhcp_offers_work import judge_offers
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
-from blackstart.drills.workloads.judge import FaultWindow
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
@@ -101,13 +97,13 @@ class DrillExecutor:
 
     def __init__(
         self,
-        admitted: ApprovedDrillContext,
-        lease: SiteLease,
+        drill: DrillContext,
+        measurements: list[Measurement],
         forecaster: RecoveryForecaster | None,
     ) -> None:
-        drill = self._drill = admitted.drill
+        self._drill = drill
         site, log, clock = drill.site, drill.log, drill.clock
-        self._measurements = admitted.measurements
+        self._measurements = measurements
         self._clock = clock
         inventory = with_floating_addresses(site.inventory, drill.hosts.clusters)
         self._site = replace(site, inventory=inventory)
@@ -116,12 +112,10 @@ class DrillExecutor:
         self._follow_ups = drill.follow_ups
         self._before, self._watch = drill.before, drill.probes
         self._states = drill.hosts
-        self._workloads = admitted.workloads
-        self._workload_judgements: list[Judgement] = []
         self._forecaster = forecaster
         self._log = log
-        self._site_lease = lease
-        self._halted, self._recorded = stop_conditions(site, drill.options, log, lease)
+        self._site_lease = drill.lease
+        self._halted, self._recorded = drill.abort_if_halted, drill.abort_if_output_lost
         self._active_at = 0.0
         self._limit = FaultDurationLimit(site, drill.plan, clock.inner)
         self._is_downtime_known = False
@@ -431,7 +425,6 @@ class DrillExecutor:
         """Report the unreverted fault and its rescue commands on a forced exit."""
         plan, self._planned = self._plan, False
         self._drill.ending = FaultEnding.ABANDONED
-        self._workloads.abandon()
         self._log.write("fault.abandoned", fault=plan.fault, target=plan.target)
         if self._site.twin:
             self._log.note(
@@ -547,8 +540,6 @@ class DrillExecutor:
         for measurement in judged:
             if not measurement.is_judged_first:
                 judging.report_judgements(measurement.judge(evidence))
-        if ending.awaits_recovery:
-            judging.report_judgements(self._workload_judgements)
         if ending is FaultEnding.COMPLETED:
             self._judge_unrecovered()
 
@@ -599,20 +590,6 @@ class DrillExecutor:
         )
         for measurement in self._measurements:
             measurement.wait(recovery)
-        self._wait_for_workloads(counted_from)
-
-    def _wait_for_workloads(self, counted_from: float) -> None:
-        window = FaultWindow(
-            began_at=self._drill.began_at,
-            ended_at=self._drill.reverted_at,
-            counted_from=counted_from + max(self._plan.extra_downtime_s.values(), default=0.0),
-            budget_s=self._terms.budget_s,
-            hold_s=self._site.inventory.hold,
-            is_timed=not self._site.twin,
-        )
-        self._workload_judgements = self._workloads.wait_and_judge(
-            window, has_site_failed=bool(self._drill.unrecovered) or self._states.has_losses
-        )
 
     @property
     def _compared_hosts(self) -> frozenset[str]:
@@ -638,8 +615,6 @@ class DrillExecutor:
         """Stop the renewals, probes, workloads and consoles, and write the final journal entry."""
         self._fault_context.close()
         self._stop_probes()
-        if series := self._workloads.close():
-            self._watch.save(series)
         close_all(self._measurements)
         self._report_errors()
         self._log.close()

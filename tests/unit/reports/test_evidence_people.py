@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.engine.preflight import known_backups
+from blackstart.drills.engine.rescue import known_backups
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.site_lock import hold_site_lock

@@ -8,10 +8,8 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.drills.engine.context import DrillContext, FaultEnding
-from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.context import DrillComponent, FaultEnding
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drivers.base import SiteDrivers
 from blackstart.model.results.verdict import Judgement
 
 
@@ -28,35 +26,25 @@ class Recovery:
     """Whether a probed subject or a part of a host has not returned."""
 
 
-@dataclass
-class Measurement:
+class Measurement(DrillComponent):
     """Something that observes every drill. Override only the hooks that you need.
 
     An exception in a hook ends the drill, which then cannot pass; an active fault is still
     reverted. No hook is called between the end of the hold, or an abort, and the undo.
     """
 
-    drill: DrillContext
-
     judged_endings: ClassVar[tuple[FaultEnding, ...]] = (FaultEnding.COMPLETED,)
     """The endings after which ``judge`` is called."""
     is_judged_first: ClassVar[bool] = False
     """Whether its judgements precede the invariants', because they may name the cause."""
 
-    @property
-    def site(self) -> SiteDrivers:
-        """The site's drivers."""
-        return self.drill.site
-
-    @property
-    def log(self) -> DrillLogWriter:
-        """The drill's journal, files and progress messages."""
-        return self.drill.log
-
     # -- before the fault: each of these may raise Refusal ---------------------------
 
-    def describe(self) -> None:
-        """Say what will be measured, and change nothing. ``--plan`` calls only this hook."""
+    def on_planned(self) -> None:
+        """Say what will be measured, before the guards run. Change nothing."""
+
+    def on_approved(self) -> None:
+        """Do the same after the guards have passed. ``--plan`` calls only these two hooks."""
 
     def before_baselines(self) -> None:
         """Prepare, before the hosts' states are read."""

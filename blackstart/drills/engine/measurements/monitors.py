@@ -85,7 +85,7 @@ class DrillMonitoringReader(Measurement):
         self._silences = AlertSilencer(reader, drill.log)
         self.results = MonitoringComparison()
 
-    def describe(self) -> None:
+    def on_approved(self) -> None:
         """Say who may be notified, and which monitors go down."""
         for text in self._notices():
             self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
@@ -112,7 +112,10 @@ class DrillMonitoringReader(Measurement):
         reader.states = drill.hosts.baselines
         self._reads = reader.read(self._servers)
         if self.site.inventory.monitors.silence:
-            held_s = max(drill.min_duration_s, drill.block_hold_s) + drill.plan.planned_downtime_s
+            held_s = (
+                max(drill.min_duration_s, drill.block_duration.certain_s)
+                + drill.plan.planned_downtime_s
+            )
             ends_at = self.site.clock.wall() + held_s + drill.options.budget_s + SILENCE_MARGIN_S
             self._silences.create(self._reads, affected, ends_at)
         self._baseline = take_baseline(

@@ -14,6 +14,7 @@ from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
+from blackstart.drills.engine.measurements.workloads import DrillWorkloads
 
 
 def create_measurements(drill: DrillContext) -> list[Measurement]:
@@ -32,5 +33,6 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         MemorySampler(drill),
         pods,
         resolvers,
+        DrillWorkloads(drill),
     ]
     return [measurement for measurement in measurements if measurement is not None]

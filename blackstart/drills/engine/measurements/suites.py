@@ -32,7 +32,7 @@ class DrillTestSuiteRunner(Measurement):
     _before: dict[PytestSuite, PytestSuiteResult] = field(default_factory=dict)
     _judgements: list[Judgement] = field(default_factory=list)
 
-    def describe(self) -> None:
+    def on_approved(self) -> None:
         """Say that a plan runs no suite."""
         for suite in self.drill.suites if self.drill.options.plan_only else ():
             text = f"the testinfra suite {suite.name} must pass before and after the fault"

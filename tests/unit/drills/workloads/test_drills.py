@@ -9,7 +9,8 @@ import pytest
 
 from blackstart import guests_boot, reboot
 from blackstart.drills.engine import DrillFailed, DrillUnproven
-from blackstart.drills.engine.workloads import DrillWorkloads
+from blackstart.drills.engine.context import FaultEnding
+from blackstart.drills.engine.measurements.workloads import DrillWorkloads
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.workloads import canary, causes
 from blackstart.drills.workloads.canary_scope import affected_canaries
@@ -270,7 +271,7 @@ def leftovers(harness, storage, with_canary, monkeypatch):
 
 
 def abandon(workloads, close=DrillWorkloads.close):
-    workloads.abandon()
+    workloads.drill.ending = FaultEnding.ABANDONED
     return close(workloads)
 
 
