@@ -21,16 +21,15 @@ from blackstart.drills.engine.clock import (
 )
 from blackstart.drills.engine.context import DrillContext, FaultEnding
 from blackstart.drills.engine.deadman_arming import arm_deadman
-from blackstart.drills.engine.dhcp_servers import (
-    DhcpServerReporter,
-    restarts_dhcp_or_maas,
-)
 from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forecast
 from blackstart.drills.engine.judging import InvariantEvaluator, harm_invariants
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.measurements.base import Measurement, Recovery, close_all
+from blackstart.drills.engine.measurements.dhcp_servers import (
+    restarts_dhcp_or_maas,
+)
 from blackstart.drills.engine.preflight import (
     with_test_leases,
 )
@@ -69,7 +68,6 @@ from blackstart.drills.faults.restore.judge import (
 )
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
-from blackstart.drills.invariants.dhcp_offers_work import judge_offers
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
@@ -525,8 +523,6 @@ class DrillExecutor:
         judged = [item for item in self._measurements if ending in item.judged_endings]
         for measurement in self._measurements:
             evidence = measurement.add_evidence(evidence)
-        if ending.awaits_recovery:
-            self._judge_dhcp(judging, evidence.after)
         for measurement in judged:
             if measurement.is_judged_first:
                 judging.report_judgements(measurement.judge(evidence))
@@ -558,13 +554,6 @@ class DrillExecutor:
         if restarts_dhcp_or_maas(self._plan) and judgement.target == self._plan.target:
             names += (EngineVerdictReason.NOT_HEALED, EngineVerdictReason.NOT_REVERTED)
         return judgement.verdict is Verdict.FAIL and judgement.name in names
-
-    def _judge_dhcp(self, judging: InvariantEvaluator, after: SiteFacts) -> None:
-        judging.report_judgements(judge_offers(self._build_evidence(after)))
-        reporter = DhcpServerReporter(
-            self._site, self._log, self._plan, self._before, self._drill.began_wall
-        )
-        reporter.report(after, self._follow_ups.renewed_clients)
 
     def _wait_for_hosts_and_suites(self, judging: InvariantEvaluator) -> None:
         """Wait for each host, suite and workload until its budget ends.

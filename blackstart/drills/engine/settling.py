@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.dhcp_servers import DhcpOfferPoller
+from blackstart.drills.engine.dhcp_offers import DhcpOfferPoller
 from blackstart.drills.engine.ipv6_records import Ipv6RecordPoller
 from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
 from blackstart.drills.invariants.nothing_else_changed import comparable_facts, is_start_of_guest

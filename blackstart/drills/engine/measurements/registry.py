@@ -6,6 +6,7 @@ from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.measurements.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
+from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporter
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
@@ -24,6 +25,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
     measurements = [
         ConsoleRecorder(drill),
+        DhcpServerReporter(drill),
         DhcpLeaseObserver(drill),
         service_outages,
         monitors_of(drill, service_outages),

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterator
 
-from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.context import FaultEnding
+from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.faults.dhcp_return import AWAITED_SERVERS, has_dhcp_service
-from blackstart.drills.invariants.dhcp_offers_work import changes_by_server
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drills.invariants.dhcp_offers_work import changes_by_server, judge_offers
 from blackstart.drills.safety.open_faults import REOPENED
-from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
-from blackstart.model.network.dhcp_offer import DhcpOffer
 from blackstart.model.outages.impact import impact
 from blackstart.model.results import dhcp_results
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.hosting import hosts_renewing_after_restart, running_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -34,63 +33,26 @@ def restarts_dhcp_or_maas(plan: FaultPlan) -> bool:
     return plan.fault == "service-restart" and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
 
 
-@dataclass
-class DhcpOfferPoller:
-    """Tests changed offers, and repeats the test of a name server or router that fell silent."""
+class DhcpServerReporter(Measurement):
+    """Judges the offers of the declared DHCP servers, and records the result of each."""
 
-    site: SiteDrivers
-    before: SiteFacts
-    is_pending: bool = True
-    _received: Mapping[str, DhcpOffer] | None = None
-    _tested: dict[str, DhcpOffer] = field(default_factory=dict)
-    _pending_servers: list[str] = field(default_factory=list)
+    judged_endings = (FaultEnding.COMPLETED, FaultEnding.ASSERTION_FAILED)
+    is_judged_first = True
 
-    def poll(self, after: SiteFacts) -> SiteFacts:
-        """Run the tests that are due, and return ``after`` with the tested offers."""
-        tester = self.site.offer_tester
-        if tester is None:
-            self.is_pending = False
-            return after
-        earlier = self.before.dhcp_offer_details
-        if after.dhcp_offer_details != self._received:
-            self._received = after.dhcp_offer_details
-            self._tested = {
-                server: tester.test_change(earlier.get(server, offer), offer)
-                for server, offer in self._received.items()
-            }
-        else:
-            for server in self._pending_servers:
-                self._tested[server] = tester.retest(earlier[server], self._tested[server])
-        after = after.model_copy(update={"dhcp_offer_details": dict(self._tested)})
-        self._pending_servers = [
-            server
-            for server, changes in changes_by_server(
-                self.site.inventory, self.before, after
-            ).items()
-            if any(change.is_same_value for change in changes)
-        ]
-        self.is_pending = bool(self._pending_servers)
-        return after
+    def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
+        """Yield the judgements of the offers, and then journal the servers' results."""
+        yield from judge_offers(evidence)
+        self._report(evidence.after)
 
-
-@dataclass(frozen=True, slots=True)
-class DhcpServerReporter:
-    """Records the result of each declared DHCP server. ``began_wall`` is the time of the fault."""
-
-    site: SiteDrivers
-    log: DrillLogWriter
-    plan: FaultPlan
-    before: SiteFacts
-    began_wall: float
-
-    def report(self, after: SiteFacts, renewed: Collection[str]) -> None:
+    def _report(self, after: SiteFacts) -> None:
         """Write the results to the journal, and reopen the fault if it has left DHCP down."""
+        renewed = self.drill.follow_ups.renewed_clients
         inventory = self.site.inventory
-        changes = changes_by_server(inventory, self.before, after)
+        changes = changes_by_server(inventory, self.drill.before, after)
         down = [
             server
             for server in inventory.dhcp
-            if has_dhcp_service(inventory, self.before, server)
+            if has_dhcp_service(inventory, self.drill.before, server)
             and has_dhcp_service(inventory, after, server) is False
         ]
         results = [
@@ -118,9 +80,11 @@ class DhcpServerReporter:
         """Record that ``recover`` must see an offer from these servers to close the fault."""
         if not servers or self.site.twin:
             return
-        plan = self.plan.with_parameters({AWAITED_SERVERS: servers})
+        plan = self.drill.plan.with_parameters({AWAITED_SERVERS: servers})
         self.log.write(REOPENED, plan=PLAN.dump_python(plan, mode="json"))
-        if any(item.name == EngineVerdictReason.NOT_REVERTED for item in self.log.verdicts):
+        if any(
+            judgement.name == EngineVerdictReason.NOT_REVERTED for judgement in self.log.verdicts
+        ):
             return
         self.log.record_failure(
             EngineVerdictReason.NOT_REVERTED,
@@ -131,31 +95,33 @@ class DhcpServerReporter:
 
     @property
     def _hosts_down(self) -> Collection[str]:
-        return impact(self.plan, self.site.inventory, self.before).hosts
+        return impact(self.drill.plan, self.site.inventory, self.drill.before).hosts
 
     def _is_affected(self, server: str) -> bool:
-        affected = (self.plan.target, *self.plan.blast_radius, *self._hosts_down)
+        affected = (self.drill.plan.target, *self.drill.plan.blast_radius, *self._hosts_down)
         return self.site.inventory.dhcp[server].host in affected
 
     def _was_restarted(self, server: str) -> bool:
-        host, plan = self.site.inventory.dhcp[server].host, self.plan
+        host = self.site.inventory.dhcp[server].host
+        plan = self.drill.plan
         kind = kind_of(plan.fault)
         if kind.reboots or kind.stops_guest:
             return host in self._hosts_down
         return host == plan.target and restarts_dhcp_or_maas(plan)
 
     def _lease_s(self, server: str) -> int | None:
-        if offer := self.before.dhcp_offer_details.get(server):
+        if offer := self.drill.before.dhcp_offer_details.get(server):
             return offer.lease_s
-        files = self.before.dhcp.get(self.site.inventory.dhcp[server].host or "")
+        files = self.drill.before.dhcp.get(self.site.inventory.dhcp[server].host or "")
         return files.lease_s.value if files else None
 
     def _renewal_hint(self, server: str) -> str:
         """Name the consent that makes a client renew, in the drills that have renewals."""
-        inventory, plan = self.site.inventory, self.plan
+        inventory = self.site.inventory
+        plan = self.drill.plan
         if plan.fault != "guest-reboot" and _RENEWING_UNITS.isdisjoint(plan.stopped_units):
             return ""
-        clients = [*_clients_with_login(inventory, self.before, server)]
+        clients = [*_clients_with_login(inventory, self.drill.before, server)]
         if not clients or hosts_renewing_after_restart(inventory):
             return ""
         setting = " with `after_restart: true`" if clients[0] in inventory.nodes else ""
@@ -164,25 +130,25 @@ class DhcpServerReporter:
     def _find_expiry(self, server: str, after: SiteFacts) -> LeaseExpiry:
         """Return when the leases end. A client renews at half time, so that half is left."""
         lease_s = self._lease_s(server) or 0
-        last_at = self.began_wall + lease_s
+        last_at = self.drill.began_wall + lease_s
         # A client with a reservation has no record in the lease file, so clients are read too.
         ends = [
             (wall, client)
             for wall, client in self._known_lease_ends(server, after)
-            if wall > self.began_wall
+            if wall > self.drill.began_wall
         ]
-        first_at, client = min(ends, default=(self.began_wall + lease_s / 2, ""))
+        first_at, client = min(ends, default=(self.drill.began_wall + lease_s / 2, ""))
         return LeaseExpiry(first_at=first_at, last_at=max(first_at, last_at), client=client)
 
     def _known_lease_ends(self, server: str, after: SiteFacts) -> Iterator[tuple[float, str]]:
         site = self.site
         host = site.inventory.dhcp[server].host or ""
-        files = self.before.dhcp.get(host)
+        files = self.drill.before.dhcp.get(host)
         if files is None:
             return
         latest = after.dhcp.get(host, files).leases.value or files.leases.value or ()
         for lease in latest:
-            if lease.ends is not None and lease.held_at(self.began_wall):
+            if lease.ends is not None and lease.held_at(self.drill.began_wall):
                 yield lease.ends, lease.hostname or lease.address
         to_wall = site.clock.wall() - site.clock.monotonic()
         for client, reading in read_addresses(site).items():
@@ -194,7 +160,8 @@ class DhcpServerReporter:
 def _clients_with_login(inventory: Inventory, facts: SiteFacts, server: str) -> Iterator[str]:
     """Yield the machines to which a server assigns an address, guests first."""
     server_host = inventory.dhcp[server].host
-    files, machines = facts.dhcp.get(server_host or ""), inventory.nodes | inventory.guests
+    files = facts.dhcp.get(server_host or "")
+    machines = inventory.nodes | inventory.guests
     for host in sorted(running_hosts(inventory), key=lambda host: host in inventory.nodes):
         is_client = files is not None and files.assigns(str(machines[host].address))
         if is_client and host != server_host and inventory.ssh_of(host):
