@@ -16,7 +16,9 @@ AREAS = {
         "checking/accepted_failures.py",
         *_modules("verify/verification", "run", "record", "evidence", "open_failures", "status"),
         *_modules("verify/verification", "reboots", "losses", "neighbours", "boot_summary"),
-        *_modules("drills", "invariants/*", "engine/judging", "engine/settling"),
+        *_modules(
+            "drills", "invariants/*", "engine/judging", "engine/settling", "engine/fault_proofs"
+        ),
         *_modules("observe/hoststate", "compare", "comparison", "assessment", "tolerances"),
         *_modules("observe/hoststate", "recovery", "subjects/*"),
         *_modules("copies/twin", "judge", "comparison", "findings", "hosted"),

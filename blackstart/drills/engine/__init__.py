@@ -33,7 +33,7 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
-from blackstart.drills.engine.scenario_errors import is_failure, is_interruption
+from blackstart.drills.engine.scenario_errors import is_failure
 from blackstart.drills.engine.scenario_lint import (
     LATE,
     LATE_WORKLOAD,
@@ -103,7 +103,7 @@ class Drill:
     observer: DrillObserver
     _invariants: list[Invariant] = field(default_factory=list)
     _workloads: dict[str, Workload] = field(default_factory=dict)
-    _run: DrillExecutor | None = None
+    _executor: DrillExecutor | None = None
     _runner: CommandRunner | None = None
     _before: SiteFacts | None = None
     _started: bool = False
@@ -142,7 +142,7 @@ class Drill:
         There each command counts as progress, which keeps the dead-man timer from mistaking a long
         command for a hung drill.
         """
-        return self._runner if self._run is not None and self._runner else self.site.runner
+        return self._runner if self._executor is not None and self._runner else self.site.runner
 
     def host(self, name: str, *, timeout_s: float = 30) -> TestinfraHost:
         """Return the testinfra host of a node or guest. It runs each command with ``drill.runner``
@@ -169,12 +169,12 @@ class Drill:
         with self._recording_errors():
             if self.blocks.have_all_ended:
                 raise scenario_error(LATE.format("recovers"))
-            wrong = list(invariant_argument_errors(invariants, self.inventory))
-            if wrong:
-                raise scenario_error("; ".join(wrong))
-        for item in invariants:
-            if not any(_is_same_invariant(item, other) for other in self._invariants):
-                self._invariants.append(item)
+            errors = list(invariant_argument_errors(invariants, self.inventory))
+            if errors:
+                raise scenario_error("; ".join(errors))
+        for invariant in invariants:
+            if not any(_is_same_invariant(invariant, other) for other in self._invariants):
+                self._invariants.append(invariant)
         if self.blocks.running_block is not None:
             self.blocks.running_block.reached.append(sys._getframe(1).f_lineno)
 
@@ -239,9 +239,9 @@ class Drill:
         Raises ``DrillAborted`` if the drill must end early.
         """
         with self._recording_errors():
-            run = self._require_open_block("hold", seconds_error(seconds))
-            if run is not None:
-                run.hold(seconds)
+            executor = self._require_open_block("hold", seconds_error(seconds))
+            if executor is not None:
+                executor.hold(seconds)
 
     def hold_until(self, condition: Callable[[], bool], seconds: float) -> None:
         """Keep the fault active until ``condition()`` is true, for at most ``seconds``. Call this
@@ -250,20 +250,20 @@ class Drill:
         Raises ``DrillAborted`` if the drill must end early. The condition's exceptions propagate.
         """
         with self._recording_errors():
-            run = self._require_open_block(
+            executor = self._require_open_block(
                 "hold_until", condition_error(condition) or seconds_error(seconds)
             )
-            if run is not None:
-                run.hold_until(condition, seconds)
+            if executor is not None:
+                executor.hold_until(condition, seconds)
 
     def note(self, text: str, /, **data: object) -> None:
         """Write a message to the drill's log and journal, with plain values as keywords:
         ``drill.note("queue drained", jobs=3)``. Call this inside the ``fault`` block.
         """
         with self._recording_errors():
-            run = self._require_open_block("note", "")
-            if run is not None:
-                run.note(text, data)
+            executor = self._require_open_block("note", "")
+            if executor is not None:
+                executor.note(text, data)
 
     @property
     def before(self) -> SiteFacts:
@@ -274,17 +274,17 @@ class Drill:
             )
         return self._before
 
-    def _require_open_block(self, method: str, wrong: str) -> DrillExecutor | None:
-        """Check that ``method`` is called inside the ``fault`` block, and return the active run.
+    def _require_open_block(self, method: str, argument_error: str) -> DrillExecutor | None:
+        """Check that ``method`` is called inside the ``fault`` block, and return the executor.
 
         Returns ``None`` if the drill is only being planned. Raises ``ScenarioError`` outside the
-        block, or if ``wrong``, the error message about the call's arguments, is not empty.
+        block, or if ``argument_error``, the error message about the call's arguments, is not empty.
         """
         if self.blocks.running_block is None:
             raise scenario_error((LATE if self.blocks.have_all_ended else EARLY).format(method))
-        if wrong:
-            raise scenario_error(f"drill.{method}: {wrong}")
-        return self._run
+        if argument_error:
+            raise scenario_error(f"drill.{method}: {argument_error}")
+        return self._executor
 
     @contextmanager
     def _recording_errors(self) -> Iterator[None]:
@@ -292,7 +292,7 @@ class Drill:
         try:
             yield
         except (ScenarioError, DrillAborted, KeyboardInterrupt) as error:
-            self.blocks.wrong = self.blocks.wrong or error
+            self.blocks.caught_error = self.blocks.caught_error or error
             raise
 
     def fault(self, fault: Fault, *then: Fault) -> AbstractContextManager[FaultPlan]:
@@ -313,8 +313,8 @@ class Drill:
         block = FaultContextState(str(place))
         self.blocks.all.append(block)
         self.blocks.unused_workloads.clear()
-        block.around = self._run_block(block, place, (fault, *then))
-        return block.around
+        block.manager = self._run_block(block, place, (fault, *then))
+        return block.manager
 
     @contextmanager
     def _run_block(
@@ -334,8 +334,11 @@ class Drill:
                 block.ended_by = error
             raise
         finally:
-            block.state, self._run, self.blocks.wrong = "over", None, None
-            self._invariants, self._foreseen = [], ()
+            block.state = "over"
+            self.blocks.caught_error = None
+            self._executor = None
+            self._invariants = []
+            self._foreseen = ()
 
     def _lint_block(
         self, block: FaultContextState, place: ScenarioVariableScope, faults: tuple[Fault, ...]
@@ -344,25 +347,25 @@ class Drill:
 
         Raises ``ScenarioError`` or ``Refusal``.
         """
-        wrong = [f"{block.at}: {said}" for said in wrong_faults(faults, self.inventory)]
-        written = find_fault_block_at(place)
-        foresight = None
-        if written is not None:
-            foresight = FaultBlockLinter(place, written, self, type(self), self.inventory)
-            wrong += foresight.mistakes(promised=bool(self._invariants))
-            block.certain = foresight.certain
+        errors = [f"{block.at}: {error}" for error in wrong_faults(faults, self.inventory)]
+        source = find_fault_block_at(place)
+        linter = None
+        if source is not None:
+            linter = FaultBlockLinter(place, source, self, type(self), self.inventory)
+            errors += linter.mistakes(promised=bool(self._invariants))
+            block.certain = linter.certain
             is_custom = shipped_module_name(Path(place.code.co_filename)) is None
-            block.has_custom_code = is_custom and has_custom_code(written.block.body)
-        if wrong:
-            raise ScenarioError(wrong)
-        if foresight is not None and foresight.complete:
-            self._foreseen = (*self._invariants, *foresight.invariants)
+            block.has_custom_code = is_custom and has_custom_code(source.block.body)
+        if errors:
+            raise ScenarioError(errors)
+        if linter is not None and linter.complete:
+            self._foreseen = (*self._invariants, *linter.invariants)
             self._require_targets(block, self._foreseen, faults[0])
-        if foresight is None:
+        if linter is None:
             return FaultBlockDuration()
-        certain = [max(seconds, 0.0) for seconds in foresight.holds_s if seconds is not None]
-        has_length = foresight.complete or bool(certain) or self.options.duration is not None
-        is_open = not has_length or len(faults) > 1 or None in foresight.holds_s
+        certain = [max(seconds, 0.0) for seconds in linter.holds_s if seconds is not None]
+        has_length = linter.complete or bool(certain) or self.options.duration is not None
+        is_open = not has_length or len(faults) > 1 or None in linter.holds_s
         if math.inf in certain:  # until the drill is halted
             return FaultBlockDuration()
         return FaultBlockDuration(float(sum(certain)), is_open)
@@ -379,7 +382,7 @@ class Drill:
         Until the ``baselines`` are read, any host may have undeclared targets.
         """
         hosts = self.site.state_readers or ()
-        if baselines is None and any(hosts_in_row(item, hosts) for item in invariants):
+        if baselines is None and any(hosts_in_row(invariant, hosts) for invariant in invariants):
             return
         reason = explain_nothing_to_judge(invariants, self.inventory, fault.target, baselines or {})
         if reason:
@@ -431,32 +434,11 @@ class Drill:
                 return
             preflight.admit()
             self._before = drill.before
-            run = self._run = DrillExecutor(drill, preflight.measurements, forecaster)
+            self._executor = DrillExecutor(drill, preflight.measurements, forecaster)
             self._runner = site.runner
-            stack.callback(run.end)
-            stopped: BaseException | None = None
-            try:
-                run.inject()
-                if block.has_custom_code:
-                    run.note_block_after_boot()
-                yield drill.plan
-                self.blocks.reraise_swallowed_error()
-                block.require_recovers_reached()
-                run.hold_for_duration()
-                run.check_fault_still_active()
-            except BaseException as error:  # Ctrl-C too
-                stopped = error
-            stopped = self._roll_back(run, log, stopped)
-            try:
-                if stopped is not None and is_interruption(stopped):
-                    raise stopped
-                run.await_recovery_and_judge(tuple(self._invariants), self._last_reads)
-            # the fault is closed, but the journal needs its last entry
-            except BaseException as error:
-                if error is not stopped:
-                    run.record_error(error)
-                run.close()
-                raise
+            stack.callback(self._executor.ensure_reverted)
+            yield from self._executor.run(self.blocks, block, self._invariants)
+            drill.share_last_reads(self._last_reads)
         raise_unless_passed(tuple(log.verdicts))
 
     @contextmanager
@@ -488,44 +470,13 @@ class Drill:
                 raise
             self.observer.note(ProgressMessage(NOT_ASSERTED, ProgressMessageKind.NOTICE))
 
-    def _roll_back(
-        self, run: DrillExecutor, log: DrillLogWriter, stopped: BaseException | None
-    ) -> BaseException | None:
-        """Revert the faults, and return the error that stopped the drill, if any.
 
-        The first interrupt only prints a notice, and the rollback continues. A second interrupt is
-        raised, and leaves the fault active. After an unexpected exception the rollback is tried
-        once more, and a further exception is raised.
-        """
-        answered = False
-        if stopped is not None:
-            run.record_error(stopped)
-        while True:
-            try:
-                if stopped is not None and is_interruption(stopped):
-                    log.note(
-                        "interrupted: reverting the fault first; interrupt again to exit without "
-                        "reverting"
-                    )
-                    answered = True
-                run.roll_back()
-            except BaseException as error:
-                if answered:
-                    run.report_forced_exit()
-                    run.close()
-                    raise
-                run.record_error(error)
-                stopped, answered = error, isinstance(error, Exception)
-            else:
-                return stopped
-
-
-def _is_same_invariant(one: Invariant, two: Invariant) -> bool:
+def _is_same_invariant(first: Invariant, second: Invariant) -> bool:
     """Return whether two invariants are duplicates.
 
     Unhashable invariants may change later, so they are compared by identity only.
     """
     try:
-        return one is two or (hash(one) == hash(two) and one == two)
+        return first is second or (hash(first) == hash(second) and first == second)
     except TypeError:
         return False

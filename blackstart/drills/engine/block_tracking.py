@@ -46,7 +46,7 @@ class FaultContextState:
     """
 
     at: str
-    around: AbstractContextManager[FaultPlan] | None = None
+    manager: AbstractContextManager[FaultPlan] | None = None
     state: Literal["written", "open", "over"] = "written"
     ended_by: BaseException | None = None
     certain: list[range] = field(default_factory=list)
@@ -62,13 +62,13 @@ class FaultContextState:
 
     def force_exit(self, cause: BaseException | None = None) -> BaseException:
         """Exit a block that the scenario left open, reverting its fault, and return the error."""
-        left = cause or scenario_error(NEVER_LEFT, at=self.at)
+        reason = cause or scenario_error(NEVER_LEFT, at=self.at)
         try:
-            if self.around is not None:
-                self.around.__exit__(type(left), left, None)
+            if self.manager is not None:
+                self.manager.__exit__(type(reason), reason, None)
         except BaseException as error:
             return error
-        return left
+        return reason
 
     def swallowed_error(self) -> BaseException:
         """Return the error to report if the scenario caught or ignored this block's outcome."""
@@ -82,13 +82,13 @@ class FaultContextState:
 class FaultContextTracker:
     """All ``drill.fault`` blocks of one test, in order.
 
-    ``wrong`` is the first error that a drill method raised in the current block. It is kept so that
-    the test still fails if the scenario catches it. ``unused_workloads`` has the ``FILE:LINE`` of
-    each workload that no block has followed yet.
+    ``caught_error`` is the first error that a drill method raised in the current block. It is kept
+    so that the test still fails if the scenario catches it. ``unused_workloads`` has the
+    ``FILE:LINE`` of each workload that no block has followed yet.
     """
 
     all: list[FaultContextState] = field(default_factory=list)
-    wrong: BaseException | None = None
+    caught_error: BaseException | None = None
     unused_workloads: dict[str, str] = field(default_factory=dict)
 
     @property
@@ -103,12 +103,12 @@ class FaultContextTracker:
 
     def reraise_swallowed_error(self) -> None:
         """Re-raise the error that the scenario caught in the current block, if any."""
-        if self.wrong is not None:
-            raise self.wrong
+        if self.caught_error is not None:
+            raise self.caught_error
 
     def clear_reported(self) -> None:
         """Forget the finished blocks and their errors, because pytest has reported them."""
-        self.wrong = None
+        self.caught_error = None
         self.unused_workloads.clear()
         self.all = [block for block in self.all if block.state == "open"]
 
@@ -120,8 +120,8 @@ class FaultContextTracker:
         """
         if over and self.running_block is not None:
             return self.running_block.force_exit()
-        if self.wrong is not None and self.running_block is None:
-            return self.wrong
+        if self.caught_error is not None and self.running_block is None:
+            return self.caught_error
         passed = any(block.state == "over" and block.ended_by is None for block in self.all)
         for block in self.all:
             refused = isinstance(block.ended_by, Refusal)
@@ -136,10 +136,11 @@ class FaultContextTracker:
 
 def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
     """Raise ``DrillFailed`` or ``DrillUnproven``, listing every judgement that did not pass."""
-    verdict = worst(item.verdict for item in judgements)
-    wrong = [item for item in judgements if item.verdict is not Verdict.PASS]
+    verdict = worst(result.verdict for result in judgements)
+    problems = [result for result in judgements if result.verdict is not Verdict.PASS]
     text = "\n".join(
-        f"{item.verdict.upper()} {item.name} [{item.target}]: {item.reason}" for item in wrong
+        f"{result.verdict.upper()} {result.name} [{result.target}]: {result.reason}"
+        for result in problems
     )
     if verdict is not Verdict.PASS:
         kind = DrillFailed if verdict is Verdict.FAIL else DrillUnproven

@@ -17,12 +17,12 @@ from blackstart.observe.collect.dhcp_clients import read_addresses
 
 
 def with_client_effects(
-    site: SiteDrivers, terms: DrillOptions, plans: Sequence[FaultPlan]
+    site: SiteDrivers, options: DrillOptions, plans: Sequence[FaultPlan]
 ) -> list[FaultPlan]:
     """Return the plans with their clients. The first plan must have its strength."""
     strength, is_combined = plans[0].strength, len(plans) > 1
     # Only the drill's budget limits a wait for a condition, or for another fault.
-    held_s = strength.duration_s + (terms.budget_s if strength.open_ended or is_combined else 0.0)
+    held_s = strength.duration_s + (options.budget_s if strength.open_ended or is_combined else 0.0)
 
     def complete(plan: FaultPlan) -> FaultPlan:
         stall_s = client_stall_s(plan.fault, held_s)
@@ -32,7 +32,7 @@ def with_client_effects(
             return plan
         if is_combined:
             return plan.with_parameters({COMBINED: True})
-        if strength.open_ended or not terms.plan_only:
+        if strength.open_ended or not options.plan_only:
             return plan
         length = format_duration(stall_s)
         return plan.with_notice(f"with confirmations and retries, clients stall for about {length}")
@@ -43,9 +43,11 @@ def with_client_effects(
 def _with_lease_clients(site: SiteDrivers, plan: FaultPlan, outage_s: float) -> FaultPlan:
     server = site.facts().dhcp.get(plan.target)
     readings = read_addresses(site)
-    if own := readings.get(plan.target):  # a lease of the server's own host is usually a router's
-        served = (nic for nic in own.addresses if server and server.assigns(nic.address))
-        readings[plan.target] = replace(own, addresses=tuple(served))
+    if server_host := readings.get(
+        plan.target
+    ):  # a lease of the server's own host is usually a router's
+        served = (nic for nic in server_host.addresses if server and server.assigns(nic.address))
+        readings[plan.target] = replace(server_host, addresses=tuple(served))
     clients = hosts_losing_leases(site.inventory, server, readings, outage_s)
     if clients is None:
         return plan

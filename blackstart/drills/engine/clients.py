@@ -37,7 +37,7 @@ def describe_clients(site: SiteDrivers, plan: FaultPlan) -> Iterator[str]:
 
 
 def describe_share_readers(
-    site: SiteDrivers, terms: DrillOptions, plan: FaultPlan
+    site: SiteDrivers, options: DrillOptions, plan: FaultPlan
 ) -> Iterator[str]:
     """Yield the lines for a plan that makes reads of a share fail: its readers, and their risk."""
     inventory = site.inventory
@@ -57,5 +57,5 @@ def describe_share_readers(
     if shares:
         yield (
             "a service may take an unreadable share for an empty one, and delete its own data "
-            f"about the files, such as playlists{twin_advice(inventory, terms, plan)}"
+            f"about the files, such as playlists{twin_advice(inventory, options, plan)}"
         )

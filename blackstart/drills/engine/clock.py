@@ -59,9 +59,9 @@ class InterruptibleClock:
     def __post_init__(self) -> None:
         self.mark_progress()
 
-    def mark_progress(self, bound_s: float = 0.0) -> None:
-        """Restart the hang timeout, extending it by ``bound_s`` seconds for the next step."""
-        self._step_ends_at = self.inner.monotonic() + STEP_S + bound_s
+    def mark_progress(self, timeout_s: float = 0.0) -> None:
+        """Restart the hang timeout, extending it by ``timeout_s`` seconds for the next step."""
+        self._step_ends_at = self.inner.monotonic() + STEP_S + timeout_s
 
     def is_hung(self) -> bool:
         """Return whether the drill has made no progress for longer than a step may take."""
@@ -87,9 +87,9 @@ class InterruptibleClock:
     def raise_if_aborted(self) -> None:
         """Raise ``DrillAborted`` if a watched abort condition is met."""
         for condition in self._conditions:
-            cut = condition()
-            if cut is not None:
-                raise cut
+            error = condition()
+            if error is not None:
+                raise error
 
     @contextmanager
     def watching_abort_conditions(self, *conditions: Condition) -> Iterator[None]:

@@ -70,7 +70,7 @@ class DrillContext:
     began_wall: float = 0.0
     """The time of the injection, like ``began_at``, but in seconds since the epoch."""
     downtime_s: float = 0.0
-    """The deliberate downtime, which budgets do not count."""
+    """The deliberate downtime, which budgets do not count: planned at first, and then measured."""
     reverted_at: float = 0.0
     ending: FaultEnding = FaultEnding.NOT_INJECTED
     recovery_ended_at: float = 0.0
@@ -78,6 +78,12 @@ class DrillContext:
     unrecovered: tuple[str, ...] = ()
     stopped_guests: tuple[str, ...] = ()
     """The guests that are still stopped, although their hypervisor has started all others."""
+    snapshot_after: SiteFacts | None = None
+
+    @property
+    def fault(self) -> Fault:
+        """The first fault."""
+        return self.faults[0]
 
     @property
     def plan(self) -> FaultPlan:
@@ -118,7 +124,7 @@ class DrillContext:
             return DrillAborted(EngineVerdictReason.NOT_RECORDED, self.site.qualified_name, reason)
         return None
 
-    def share_last_reads(self, cache: PreviousDrillFactsCache, snapshot: SiteFacts | None) -> None:
+    def share_last_reads(self, cache: PreviousDrillFactsCache) -> None:
         """Give the next drill those of the last reads that can be its baseline."""
         if self.workloads:  # their effects would count as normal activity
             return
@@ -126,7 +132,7 @@ class DrillContext:
         has_passed = all(judgement.verdict is Verdict.PASS for judgement in self.log.verdicts)
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
         if has_passed and not self.suites:
-            cache.facts = snapshot
+            cache.facts = self.snapshot_after
 
 
 @dataclass

@@ -66,9 +66,11 @@ def requests_for(
     questions = ExternalHostConnector(DirectSocketTransport(), address).choose(
         inside, blocked_ports(holder)
     )
-    for question in {it.endpoint: it for it in reversed(questions)}.values():
-        able = (name for name, state in standbys.items() if _should_serve(question, holder, state))
-        request = FloatingAddressRequest(question, frozenset(able), timeout_s)
+    for question in {choice.endpoint: choice for choice in reversed(questions)}.values():
+        serving = (
+            name for name, state in standbys.items() if _should_serve(question, holder, state)
+        )
+        request = FloatingAddressRequest(question, frozenset(serving), timeout_s)
         if request.send().ok:
             yield request
 
@@ -84,10 +86,14 @@ def _should_serve(question: ServiceProbeRequest, holder: HostState, standby: Hos
         return True
     if question.owner.startswith("container "):
         return question.owner.removeprefix("container ") in (standby.containers.value or {})
-    ours, theirs = holder.units.value, standby.units.value
-    if ours is None or theirs is None or not theirs.is_installed(question.owner):
+    holder_units, standby_units = holder.units.value, standby.units.value
+    if (
+        holder_units is None
+        or standby_units is None
+        or not standby_units.is_installed(question.owner)
+    ):
         return False
-    unit, original = theirs.units.get(question.owner), ours.units.get(question.owner)
+    unit, original = standby_units.units.get(question.owner), holder_units.units.get(question.owner)
     # A unit that runs without being enabled was started by a script, when the address arrived.
     follows_address = original is not None and original.file not in _ENABLED
     return follows_address or (unit is not None and unit.file in _ENABLED)
@@ -96,12 +102,14 @@ def _should_serve(question: ServiceProbeRequest, holder: HostState, standby: Hos
 def with_floating_addresses(inventory: Inventory, clusters: Iterable[Cluster]) -> Inventory:
     """Declare the detected floating addresses, so that no host's own addresses include them."""
     declared = {entry.address for entry in inventory.virtual_addresses.values()}
-    found = {
+    detected = {
         resource.address: VirtualAddress(address=ip_address(resource.address))
         for cluster in clusters
         for resource in cluster.resources
         if resource.address and ip_address(resource.address) not in declared
     }
-    if not found:
+    if not detected:
         return inventory
-    return inventory.model_copy(update={"virtual_addresses": inventory.virtual_addresses | found})
+    return inventory.model_copy(
+        update={"virtual_addresses": inventory.virtual_addresses | detected}
+    )

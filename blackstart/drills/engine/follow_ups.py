@@ -124,11 +124,11 @@ class FollowUpFaultInjector:
         self._begun.append((fault, plan))
 
     def _inject_one(self, fault: Fault, plan: FaultPlan) -> None:
-        named = {"fault": plan.fault, "target": plan.target}
-        self.log.write("fault.injecting", **named)
+        names = {"fault": plan.fault, "target": plan.target}
+        self.log.write("fault.injecting", **names)
         self._injected.add(plan.target)
         fault.inject(self.site, plan)
-        self.log.write("fault.injected", **named)
+        self.log.write("fault.injected", **names)
 
     def _confirm_effect(self, fault: Fault, plan: FaultPlan) -> None:
         proof = fault.prove_active(self.site, plan)
@@ -172,11 +172,7 @@ class FollowUpFaultInjector:
             except Exception as error:  # the first fault must still be reverted
                 proof = FaultConfirmation(False, f"{type(error).__name__}: {error}")
             if not proof.holds:
-                reason = (
-                    "the revert could not be confirmed, so the fault stays open in the "
-                    f"drill journal: {proof.detail}"
-                )
-                self.log.record_failure(EngineVerdictReason.NOT_REVERTED, plan.target, reason)
+                self.log.record_unreverted(plan.target, proof.detail)
             self._begun.pop()
 
     def _close_fault(
@@ -219,13 +215,17 @@ class RequiredServiceWaiter:
 
     def _has_recovered(self, name: str) -> bool:
         if name not in self._known:
-            budgets = {item.name: item.budget_s for item in subjects_of(self.site.inventory)}
+            budgets = {
+                subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)
+            }
             self._known[name] = wait_until_steady(self.site.clock, self.probes, name, budgets[name])
         return self._known[name]
 
 
-def wait_until_steady(clock: Clock, probes: ProbeRunnerProtocol, name: str, bound_s: float) -> bool:
-    """Wait up to ``bound_s`` seconds for the target ``name`` to respond for 3 s in a row.
+def wait_until_steady(
+    clock: Clock, probes: ProbeRunnerProtocol, name: str, timeout_s: float
+) -> bool:
+    """Wait up to ``timeout_s`` seconds for the target ``name`` to respond for 3 s in a row.
 
     Returns whether it did; ``False`` if no probe watches it.
     """
@@ -236,4 +236,4 @@ def wait_until_steady(clock: Clock, probes: ProbeRunnerProtocol, name: str, boun
         held = probes.held(name)
         return True if held is not None and held >= STEADY_S else None
 
-    return wait_for(clock, poll_is_steady, bound_s=bound_s) is not None
+    return wait_for(clock, poll_is_steady, bound_s=timeout_s) is not None

@@ -24,7 +24,7 @@ class RecoveryForecaster(Protocol):
     """Predicts how long the site will take to recover from a drill."""
 
     def begin(
-        self, terms: DrillOptions, occasion: ForecastOperation, before: SiteFacts
+        self, options: DrillOptions, operation: ForecastOperation, before: SiteFacts
     ) -> Callable[[], ExplainedForecast]:
         """Start a forecast after the guards have passed, and return a function that finishes it.
 
@@ -36,14 +36,14 @@ class RecoveryForecaster(Protocol):
 
 
 def describe_drill_for_forecast(
-    terms: DrillOptions, faults: Sequence[Fault], plan: FaultPlan
+    options: DrillOptions, faults: Sequence[Fault], plan: FaultPlan
 ) -> ForecastOperation:
     """Describe a drill for the forecaster, based on the plan of its first fault."""
     first = faults[0]
     return ForecastOperation(
         fault=plan.fault,
         target=plan.target,
-        scenario=terms.scenario,
+        scenario=options.scenario,
         blast_radius=plan.blast_radius,
         nodes_down=plan.nodes_down,
         off_s=plan.planned_downtime_s,
@@ -57,13 +57,13 @@ def describe_drill_for_forecast(
 
 def begin_forecast(
     forecaster: RecoveryForecaster,
-    terms: DrillOptions,
-    occasion: ForecastOperation,
+    options: DrillOptions,
+    operation: ForecastOperation,
     before: SiteFacts,
 ) -> Callable[[], ExplainedForecast]:
     """Call ``forecaster.begin``, turning any error into a result without a forecast."""
     try:
-        return forecaster.begin(terms, occasion, before)
+        return forecaster.begin(options, operation, before)
     except Exception as error:
         return partial(ExplainedForecast, error=describe_error(error))
 

@@ -23,7 +23,6 @@ from blackstart.drills.invariants.came_back import (
     judge_damage,
     judge_unreadable,
 )
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
@@ -87,11 +86,7 @@ class DrillHostStates:
         """Read each host twice. A host that does not answer is recorded with its error."""
         if not self._readers:
             return
-        self.log.note(
-            ProgressMessage(
-                "reading what each host runs, answers and keeps", ProgressMessageKind.WAITING
-            )
-        )
+        self.log.waiting("reading what each host runs, answers and keeps")
         steady, continued = self._reuse_last_reads(previous or PreviousDrillFactsCache())
         known, began = continued | steady, self.site.clock.monotonic()
         first = known | self._each(
@@ -111,7 +106,7 @@ class DrillHostStates:
         if self.site.cluster_views is not None:
             states = survey_clusters(self.site.cluster_views, states).states
         for text in describe_unread_pods(self.site.inventory, states):
-            self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+            self.log.notice(text)
         peers = site_peers(self.site.inventory, states)
         for name in self._readers:
             state = states.get(name) or second.get(name, first[name])
@@ -244,7 +239,7 @@ class DrillHostStates:
 
     def _announce(self, host: str, text: str, fix: str) -> None:
         fix = for_login_of(host, self.site.inventory, fix)
-        self.log.note(ProgressMessage(append_fix(text, fix), ProgressMessageKind.NOTICE))
+        self.log.notice(append_fix(text, fix))
 
     def _begin_waits(self, deadlines: Mapping[str, float]) -> dict[str, HostRecoveryWaiter]:
         inventory, clock = self.site.inventory, self.site.clock

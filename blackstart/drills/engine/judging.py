@@ -1,4 +1,8 @@
-"""The last phase of a drill: wait for the site to settle, then evaluate every invariant."""
+"""Judge a drill. Its verdict is the worst of the judgements in its log, from all phases.
+
+So a drill passes only if it has a judgement, and each one is a pass. An error, a negative proof, an
+unconfirmed undo, lost output and a scenario without an invariant each add one that is not.
+"""
 
 from __future__ import annotations
 
@@ -6,9 +10,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from blackstart.drills.engine.context import DrillContext, FaultEnding
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.engine.reminder import wait_reporter
+from blackstart.drills.engine.measurements.base import Measurement
+from blackstart.drills.engine.measurements.dhcp_servers import restarts_dhcp_or_maas
 from blackstart.drills.engine.scenario_errors import is_failure, is_interruption, judge_error
 from blackstart.drills.invariants.base import DrillEvidence, Invariant, StateComparingInvariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
@@ -36,6 +42,66 @@ from blackstart.model.snapshots.differences import FactDifference, apply_toleran
 from blackstart.model.values.durations import format_duration
 
 
+def find_ending(drill: DrillContext) -> FaultEnding:
+    """Return how an injected fault ended, from the judgements until its revert."""
+    ending = FaultEnding.COMPLETED
+    for judgement in drill.log.verdicts:
+        if judgement.verdict is not Verdict.FAIL:
+            return FaultEnding.ABORTED
+        if judgement.name == EngineVerdictReason.SCENARIO:
+            ending = FaultEnding.ASSERTION_FAILED
+        elif not _is_one_service_down(drill, judgement):
+            return FaultEnding.ABORTED
+    return ending
+
+
+def _is_one_service_down(drill: DrillContext, failure: Judgement) -> bool:
+    """Return whether MAAS or dnsmasq has lost a service, which must not hide their other ones."""
+    reasons = (EngineVerdictReason.NOT_HEALED, EngineVerdictReason.NOT_REVERTED)
+    is_about_target = failure.target == drill.plan.target and failure.name in reasons
+    return is_about_target and restarts_dhcp_or_maas(drill.plan)
+
+
+def judge_drill(
+    drill: DrillContext,
+    measurements: Sequence[Measurement],
+    invariants: Sequence[Invariant],
+    evidence: DrillEvidence,
+) -> None:
+    """Judge the invariants, the hosts and the measurements, as far as the fault's ending allows."""
+    evaluator = InvariantEvaluator(drill.site, drill.log)
+    for measurement in measurements:
+        evidence = measurement.add_evidence(evidence)
+    for measurement in measurements:
+        if drill.ending in measurement.judged_endings and measurement.is_judged_first:
+            evaluator.report_judgements(measurement.judge(evidence))
+    if drill.ending is FaultEnding.COMPLETED:
+        evaluator.judge(invariants, evidence, drill.hosts.records)
+    elif drill.ending is FaultEnding.ASSERTION_FAILED:
+        # Another invariant may depend on the fault's full length.
+        evaluator.judge_site(harm_invariants(invariants), evidence, drill.hosts.records)
+    elif drill.ending is FaultEnding.ABORTED:
+        evaluator.judge_harm(invariants, evidence)
+        evaluator.judge_hosts_after_early_end(drill.hosts)
+    for measurement in measurements:
+        if drill.ending in measurement.judged_endings and not measurement.is_judged_first:
+            evaluator.report_judgements(measurement.judge(evidence))
+    if drill.ending is FaultEnding.COMPLETED:
+        _judge_unrecovered(drill)
+        drill.follow_ups.judge_ineffective_faults()
+    drill.follow_ups.judge_failed_faults()
+
+
+def _judge_unrecovered(drill: DrillContext) -> None:
+    """Make the drill unproven if everything has passed, but a probed subject did not recover."""
+    if worst(judgement.verdict for judgement in drill.log.verdicts) is Verdict.PASS:
+        for name in drill.unrecovered:
+            reason = (
+                f"{name} had not been healthy for the required time when the drill stopped waiting"
+            )
+            drill.log.record_unproven(EngineVerdictReason.NOT_RECOVERED, name, reason)
+
+
 @dataclass(frozen=True, slots=True)
 class InvariantEvaluator:
     """Evaluates the invariants of one drill and logs the results."""
@@ -43,34 +109,21 @@ class InvariantEvaluator:
     site: SiteDrivers
     log: DrillLogWriter
 
-    def wait_for_hosts(self, states: DrillHostStates, deadlines: Mapping[str, float]) -> None:
-        """Wait for the hosts to return to their earlier states, and report what is missing.
-
-        Listening for DHCP offers begins meanwhile. It counts only if every host was already back,
-        because a guest that starts late may run a second DHCP server.
-        """
-        listener, is_valid = self.site.offer_listener, False
-        if listener is not None:
-            listener.start()
-        try:
-            states.wait_until_back(deadlines, wait_reporter(self.site.clock, self.log.note))
-            is_valid = not states.has_waited
-        finally:
-            if listener is not None and not is_valid:
-                listener.discard()
-
     def judge_hosts_after_early_end(self, states: DrillHostStates) -> None:
         """Report damaged file systems and, if the drill has failed anyway, lost logins."""
-        has_failed = any(item.verdict is Verdict.FAIL for item in self.log.verdicts)
+        has_failed = any(judgement.verdict is Verdict.FAIL for judgement in self.log.verdicts)
         states.read_once()
         self.report_judgements(states.judge_damage())
         if has_failed:
             self.report_judgements(states.judge_lost_logins())
 
     def report_judgements(self, judgements: Iterable[Judgement]) -> None:
-        """Record and display judgements that were made elsewhere."""
+        """Record and display judgements."""
         for judgement in judgements:
-            self._report_judgement(judgement)
+            self.log.record_judgement(judgement)
+            self.log.note(
+                f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
+            )
 
     def judge(
         self,
@@ -111,10 +164,14 @@ class InvariantEvaluator:
                 tables += invariant.comparisons
         if tables:
             self.log.write(STEP, hosts=[table.model_dump(mode="json") for table in tables])
-        self.log.write("differences", differences=[item.model_dump(mode="json") for item in noted])
+        self.log.write(
+            "differences", differences=[change.model_dump(mode="json") for change in noted]
+        )
         compared = {
             table.host: HostComparisonResult(
-                hosts[table.host].before, table.coverage, worst(item.verdict for item in results)
+                hosts[table.host].before,
+                table.coverage,
+                worst(result.verdict for result in results),
             )
             for results, table in judged
             if results or table.coverage
@@ -127,11 +184,10 @@ class InvariantEvaluator:
                 )
                 results = judge_row(invariant, () if is_undeclared else results, compared)
             self.report_judgements(results)
-        for judgement in (result for judgements, _ in judged for result in judgements):
-            self._report_judgement(judgement)
+        for judgements, _ in judged:
+            self.report_judgements(judgements)
         for builtin in (never_all_down(), nothing_else_changed(today)):
-            for judgement in builtin.judge(evidence):
-                self._report_judgement(judgement)
+            self.report_judgements(builtin.judge(evidence))
         for name, seconds in outages_outside_radius(evidence):
             reason = (
                 f"{name} is outside the blast radius (what the fault may affect), but "
@@ -166,26 +222,21 @@ class InvariantEvaluator:
                 )
             )
         if not type(invariant).__module__.startswith("blackstart."):
-            self.log.write(CUSTOM_INVARIANTS, names=sorted({item.name for item in judged}))
+            self.log.write(
+                CUSTOM_INVARIANTS, names=sorted({judgement.name for judgement in judged})
+            )
         return tuple(judged)
 
     def judge_harm(self, invariants: Sequence[Invariant], evidence: DrillEvidence) -> None:
-        """Evaluate only the invariants that show definite damage, in a drill that is unproven.
+        """Evaluate only the invariants that show definite damage, in an aborted drill.
 
         A guest that was OOM-killed, or a DNS outage, must fail even an aborted drill. For example,
         a hypervisor that runs out of memory may not renew its dead-man timer, which aborts the
         drill.
         """
         for invariant in (*harm_invariants(invariants), never_all_down()):
-            for judgement in invariant.judge(evidence):
-                if judgement.verdict is Verdict.FAIL:
-                    self._report_judgement(judgement)
-
-    def _report_judgement(self, judgement: Judgement) -> None:
-        self.log.record_judgement(judgement)
-        self.log.note(
-            f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"
-        )
+            results = invariant.judge(evidence)
+            self.report_judgements(result for result in results if result.verdict is Verdict.FAIL)
 
 
 def harm_invariants(invariants: Iterable[Invariant]) -> list[Invariant]:

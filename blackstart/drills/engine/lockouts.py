@@ -20,7 +20,7 @@ def read_lockout_risks(runner: CommandRunner, host: str, state: HostState) -> tu
 
     Its settings are checked only if one was edited since the last boot, which they passed.
     """
-    free_space = tuple(it for it in SECTIONS if it.name == "rooms")
+    free_space = tuple(section for section in SECTIONS if section.name == "rooms")
     sections = SECTIONS if edited_access_files(state) else free_space
     facts = collect_boot_facts(runner, host, timeout_s=DEADLINE_S, sections=sections)
     return tuple(lockout_risks(facts))
@@ -31,11 +31,11 @@ def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
     for space in facts.free_space.value or ():
         if space.path in ("/", "/var") and space.size and space.free < _LEAST_FREE_BYTES:
             yield f"the file system of {space.path} was full"
-    for unit, why in (facts.config_errors.value or {}).items():
+    for unit, error in (facts.config_errors.value or {}).items():
         if unit in _ACCESS_UNITS:
-            yield f"{unit} rejects its configuration: {why}"
+            yield f"{unit} rejects its configuration: {error}"
     if login := facts.ssh_login_after_reboot.value:
-        yield from (it.problem for it in login.obstacles)
+        yield from (obstacle.problem for obstacle in login.obstacles)
     for firewall in facts.saved_firewalls.value or ():
         if firewall.blocked:
             yield f"the rules in {firewall.file} block {', '.join(firewall.blocked)}"
@@ -46,11 +46,11 @@ def lockout_risks(facts: HostBootFacts) -> Iterator[str]:
         for stanza in facts.ifupdown_interfaces.value or ():
             if stanza.auto and stanza.name not in names:
                 yield f"{stanza.where} configures {stanza.name}, which does not exist"
-    rejected = [it for it in facts.suspect_fstab_options.value or () if it.rejected]
+    rejected = [option for option in facts.suspect_fstab_options.value or () if option.rejected]
     for line in filter(fstab.is_required_for_boot, facts.fstab.value or ()):
         invalid = {
             *fstab.misspelled_mount_options(line),
-            *(it.name for it in rejected if it.line == line.line),
+            *(option.name for option in rejected if option.line == line.line),
         }
         if invalid:
             options = ", ".join(sorted(invalid))

@@ -15,7 +15,7 @@ from traceback import format_exception
 from typing import Any
 
 from blackstart.drills.safety.journal import JUDGED, DrillJournal
-from blackstart.drills.safety.options import DrillObserver, ProgressMessage
+from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
 from blackstart.errors import BlackstartError, JournalError, describe_error
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict, worst
@@ -65,25 +65,25 @@ class DrillLogWriter:
 
         self._attempt_write(write_file)
 
-    def _attempt_write(self, act: Callable[[], object]) -> None:
+    def _attempt_write(self, action: Callable[[], object]) -> None:
         try:
-            act()
+            action()
         except Exception as error:
             self.record_lost_output(error)
             if not self.rolling_back:
                 raise
 
-    def _notify_observer(self, act: Callable[[], None]) -> None:
+    def _notify_observer(self, action: Callable[[], None]) -> None:
         """Call the observer, recording its errors instead of raising them."""
         try:
-            act()
+            action()
         except Exception as error:
             self.record_lost_output(error)
 
     def record_lost_output(self, error: Exception) -> None:
         """Note an error in writing or displaying, which keeps the drill from passing."""
-        several = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
-        for reason in map(describe_error, several):
+        errors = error.exceptions if isinstance(error, ExceptionGroup) else (error,)
+        for reason in map(describe_error, errors):
             if reason not in self.lost:
                 self.lost.append(reason)
 
@@ -106,6 +106,14 @@ class DrillLogWriter:
         self._notify_observer(
             lambda: self.observer.note(ProgressMessage(mask(str(note)), note.kind, **note.data))
         )
+
+    def notice(self, text: str) -> None:
+        """Display a message that brief output shows too."""
+        self.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+
+    def waiting(self, text: str) -> None:
+        """Display what the drill is waiting for."""
+        self.note(ProgressMessage(text, ProgressMessageKind.WAITING))
 
     def note_traceback(self, error: BaseException) -> None:
         """Write the traceback of an unexpected exception to the log; ignore other errors."""
@@ -133,6 +141,11 @@ class DrillLogWriter:
             Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
         )
 
+    def record_unreverted(self, target: str, detail: str) -> None:
+        """Record the failure of an undo that could not be confirmed."""
+        reason = "the revert could not be confirmed, so the fault stays open in the drill journal"
+        self.record_failure(EngineVerdictReason.NOT_REVERTED, target, f"{reason}: {detail}")
+
     def describe_lost_output(self) -> str | None:
         """Describe the output errors that no judgement reports yet, or return ``None``."""
         if len(self.lost) == self._reported_losses:
@@ -155,7 +168,7 @@ class DrillLogWriter:
         if loss := self.take_lost_output():
             self.record_judgement(loss)
         self.is_judged = True
-        verdict = worst(item.verdict for item in self.verdicts)
+        verdict = worst(judgement.verdict for judgement in self.verdicts)
         self.write(JUDGED if self.awaits_test else "drill.end", verdict=verdict)
 
     def end(self) -> None:

@@ -76,25 +76,27 @@ class CompositeDrillObserver:
     observers: Sequence[DrillObserver] = field(default_factory=tuple)
 
     def phase_begin(self, phase: str, detail: str) -> None:
-        _call_all([partial(it.phase_begin, phase, detail) for it in self.observers])
+        _call_all([partial(observer.phase_begin, phase, detail) for observer in self.observers])
 
     def phase_end(self, phase: str, detail: str) -> None:
         """Notify the observers in reverse order, so that nested report steps close correctly."""
-        _call_all([partial(it.phase_end, phase, detail) for it in reversed(self.observers)])
+        _call_all(
+            [partial(observer.phase_end, phase, detail) for observer in reversed(self.observers)]
+        )
 
     def note(self, text: str) -> None:
-        _call_all([partial(it.note, text) for it in self.observers])
+        _call_all([partial(observer.note, text) for observer in self.observers])
 
     def drill_end(self, directory: Path) -> None:
-        _call_all([partial(it.drill_end, directory) for it in self.observers])
+        _call_all([partial(observer.drill_end, directory) for observer in self.observers])
 
 
 def _call_all(calls: Iterable[Callable[[], None]]) -> None:
-    wrong: list[Exception] = []
+    errors: list[Exception] = []
     for call in calls:
         try:
             call()
         except Exception as error:
-            wrong.append(error)
-    if wrong:
-        raise ExceptionGroup("an observer of the drill failed", wrong)
+            errors.append(error)
+    if errors:
+        raise ExceptionGroup("an observer of the drill failed", errors)

@@ -80,15 +80,15 @@ def with_test_leases(site: SiteDrivers, log: DrillLogWriter, facts: SiteFacts) -
     if not servers:
         return facts
     log.write("leases.trying", servers=servers)
-    tried = dict(site.leases())
+    trials = dict(site.leases())
     outcomes = {
         name: trial.error or (trial.value.refused if trial.value else None) or "granted and renewed"
-        for name, trial in tried.items()
+        for name, trial in trials.items()
     }
     log.write("leases.tried", said=outcomes)
     for name, text in outcomes.items():
         log.note(f"test lease from DHCP server {name}: {text}")
-    return facts.model_copy(update={"trial_leases": tried})
+    return facts.model_copy(update={"trial_leases": trials})
 
 
 STEADY_TIMEOUT_S = paced(60.0)
@@ -215,7 +215,7 @@ class DrillPreflight(DrillComponent):
         with self.log.phase("guard", title):
             drill.lease.acquire()
             for message in close_drills_without_journal(self.site, drill.options.leases):
-                self.log.note(ProgressMessage(message, ProgressMessageKind.NOTICE))
+                self.log.notice(message)
             facts = CachedFactsSource(
                 self.site, self.previous.facts if self.previous.is_current else None
             )
@@ -293,7 +293,7 @@ class DrillPreflight(DrillComponent):
             text for plan in self.drill.plans for text in options.blockers(plan)
         )
         for text in blockers:
-            self.log.note(ProgressMessage(f"known NO-GO: {text}", ProgressMessageKind.NOTICE))
+            self.log.notice(f"known NO-GO: {text}")
         will_run = not options.plan_only and options.armed == self.site.inventory.site
         is_decided = options.refuse_blockers or "blockers" in options.waive
         if blockers and will_run and not is_decided and options.confirm is not None:
@@ -332,6 +332,7 @@ class DrillPreflight(DrillComponent):
         plans = with_client_effects(site, drill.options, (first, *others))
         drill.plans = [self._with_deadman(plan, number) for number, plan in enumerate(plans)]
         drill.min_duration_s = tuned.hold_s
+        drill.downtime_s = drill.plan.planned_downtime_s
         self._show_strength(tuned)
 
     def _show_strength(self, tuned: ParameterizedFault) -> None:
@@ -343,11 +344,7 @@ class DrillPreflight(DrillComponent):
         for aspect in tuned.strength.untested:
             self.log.note(ProgressMessage(aspect, ProgressMessageKind.UNTESTED))
         for name in tuned.ignored:
-            self.log.note(
-                ProgressMessage(
-                    f"--set {name} does not apply to this drill", ProgressMessageKind.NOTICE
-                )
-            )
+            self.log.notice(f"--set {name} does not apply to this drill")
         if tuned.unconsented:
             self.drill.options.want_consent(fault.target, fault.name, tuned.unconsented)
 
@@ -396,12 +393,12 @@ class DrillPreflight(DrillComponent):
         if self.drill.options.plan_only:
             readers = describe_share_readers(self.site, self.drill.options, plan)
             for text in (*describe_clients(self.site, plan), *readers):
-                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+                self.log.notice(text)
         self.log.note(f"how the fault ends: {ENDINGS[plan.reversibility]}")
         for line in plan.predictions:
             self.log.note(line)
         for line in plan.notices:
-            self.log.note(ProgressMessage(line, ProgressMessageKind.NOTICE))
+            self.log.notice(line)
         if plan.deadman is not None:
             self.log.note(
                 f"dead-man timer: {plan.deadman.host} undoes the fault itself if it does not hear "

@@ -18,8 +18,8 @@ from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 
 
 @contextmanager
-def _counting_as_progress(clock: InterruptibleClock, bound_s: float) -> Iterator[None]:
-    clock.mark_progress(bound_s)
+def _counting_as_progress(clock: InterruptibleClock, timeout_s: float) -> Iterator[None]:
+    clock.mark_progress(timeout_s)
     try:
         yield
     finally:

@@ -33,7 +33,7 @@ def with_reboot_requirements(
     measured = _measure_reboots(site, options, event.servers)
     requirements, context = [], event.context
     if measured:
-        node, seconds = max(measured.items(), key=lambda item: item[1])
+        node, seconds = max(measured.items(), key=lambda entry: entry[1])
         length = format_duration(seconds)
         text = f"an outage as long as a reboot of {node} ({length})"
         requirements.append(
@@ -68,8 +68,10 @@ def drilled_reboot_s(drills: Iterable[PastDrill], node: str) -> float:
     """Return how long a node and its services were down in its last reboot drill, or 0."""
     seconds = 0.0
     for drill in drills:
-        seen = drill.measured.seen
-        outages = [seen[name] for name in (f"node/{node}", f"services/{node}") if name in seen]
+        measured = drill.measured.seen
+        outages = [
+            measured[name] for name in (f"node/{node}", f"services/{node}") if name in measured
+        ]
         ends = [outage.upper_s for outage in outages if outage.upper_s is not None]
         if (drill.occasion.fault, drill.occasion.target) == ("reboot", node) and ends:
             seconds = max(ends) - min(outage.gone_s for outage in outages)

@@ -195,11 +195,11 @@ class LeftoverFaultReverter:
             workers=WORKERS,
             timeout_s=TRACES_S * math.ceil(len(hosts) / WORKERS),
         )
-        found = {
+        traces_by_host = {
             host: (f"could not be checked: {left}",) if isinstance(left, DriverError) else left
             for host, left in answers.items()
         }
-        return {host: left for host, left in found.items() if left}
+        return {host: left for host, left in traces_by_host.items() if left}
 
     def remove_stale_leases(self, skipped_hosts: Collection[str]) -> None:
         """Remove expired leases, and those of this controller's killed drills, from the hosts."""

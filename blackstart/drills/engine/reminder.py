@@ -50,6 +50,6 @@ class MessageThrottle:
 def wait_reporter(clock: Clock, show: Callable[[str], None]) -> Callable[[str], None]:
     """Return a function that shows what a wait is for, at once and then at intervals."""
     remind = MessageThrottle(clock, show, at_once=True)
-    return lambda what: remind(
-        ProgressMessage(f"still waiting for {what}", ProgressMessageKind.WAITING)
+    return lambda subject: remind(
+        ProgressMessage(f"still waiting for {subject}", ProgressMessageKind.WAITING)
     )

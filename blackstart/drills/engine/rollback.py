@@ -60,31 +60,31 @@ class FaultRollbackRunner:
         the outage. An unreachable host is not retried here: ``confirm_and_close`` waits for it,
         and its dead-man timer may have reverted the fault already.
         """
-        wrong = ""
+        undo_error = ""
         for attempt in range(1, REVERT_ATTEMPTS + 1):
             if attempt > 1:
                 self.site.clock.sleep(REVERT_PAUSE_S)
             try:
                 reverter.revert(self.site, plan)
             except Exception as error:  # even a bug must not stop the retries
-                wrong = f"; the undo failed with: {describe_error(error)}"
+                undo_error = f"; the undo failed with: {describe_error(error)}"
                 self._try_write("fault.revert-failed", attempt=attempt, error=describe_error(error))
                 if isinstance(error, Unreachable):
                     break
             else:
                 return ""
-        return wrong
+        return undo_error
 
     def confirm_and_close(
-        self, plan: FaultPlan, reverter: FaultReverterProtocol, wrong: str
+        self, plan: FaultPlan, reverter: FaultReverterProtocol, undo_error: str
     ) -> FaultConfirmation:
         """Confirm that the undo worked, repeating it at most twice, and close the fault.
 
-        ``wrong`` is the error message that ``send`` returned. Raises ``JournalError`` if the fault
+        ``undo_error`` is the message that ``send`` returned. Raises ``JournalError`` if the fault
         is reverted but the closing journal entry cannot be written.
         """
-        named = {"fault": plan.fault, "target": plan.target}
-        last = self._check_reverted(plan, reverter, wrong)
+        names = {"fault": plan.fault, "target": plan.target}
+        last = self._check_reverted(plan, reverter, undo_error)
         for attempt in range(1, REVERT_ATTEMPTS + 1):
             if attempt > 1:
                 self.site.clock.sleep(REVERT_PAUSE_S)
@@ -104,9 +104,9 @@ class FaultRollbackRunner:
         self._try_show(last.detail)
         self._report_started(plan)
         if not last.holds:
-            self._try_write("fault.revert-unproven", **named, reason=last.detail)
+            self._try_write("fault.revert-unproven", **names, reason=last.detail)
             return last
-        self._try_write("fault.revert-proven", **named, proof=last.detail)
+        self._try_write("fault.revert-proven", **names, proof=last.detail)
         return self.disarm_and_close(plan, "reverted")
 
     def _report_started(self, plan: FaultPlan) -> None:
@@ -122,17 +122,17 @@ class FaultRollbackRunner:
             )
 
     def _check_reverted(
-        self, plan: FaultPlan, reverter: FaultReverterProtocol, wrong: str
+        self, plan: FaultPlan, reverter: FaultReverterProtocol, undo_error: str
     ) -> FaultConfirmation:
         try:
             proof = reverter.prove_reverted(self.site, plan)
             proof = confirm_snap_daemons(self.site, plan, proof)
             proof = confirm_dhcp_servers(self.site, plan, proof)
         except Exception as error:
-            return FaultConfirmation(False, f"{describe_error(error)}{wrong}")
+            return FaultConfirmation(False, f"{describe_error(error)}{undo_error}")
         if isinstance(proof, FinalFaultConfirmation) or proof.holds:
             return proof
-        return FaultConfirmation(False, f"{proof.detail}{wrong}")
+        return FaultConfirmation(False, f"{proof.detail}{undo_error}")
 
     def disarm_and_close(self, plan: FaultPlan, how: str) -> FaultConfirmation:
         """Remove the dead-man timer and close the fault in the journal.
@@ -140,7 +140,7 @@ class FaultRollbackRunner:
         ``how`` is ``reverted`` or ``untouched``. Raises ``JournalError`` if only the closing entry
         cannot be written.
         """
-        named = {"fault": plan.fault, "target": plan.target}
+        names = {"fault": plan.fault, "target": plan.target}
         if plan.deadman is not None:
             try:
                 left = self.site.deadmen.disarm(plan.deadman)
@@ -154,7 +154,7 @@ class FaultRollbackRunner:
                     f"{where}: the dead-man timer was not fully removed; remaining: "
                     f"{', '.join(left)}",
                 )
-        self.journal.write(CLOSED, **named, how=how)
+        self.journal.write(CLOSED, **names, how=how)
         outcome = "was never injected" if how == "untouched" else "was reverted"
         return FaultConfirmation(
             True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind"

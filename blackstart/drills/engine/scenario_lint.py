@@ -50,15 +50,15 @@ def _has_method(value: object, method: str) -> bool:
 
 
 def invariant_argument_errors(
-    given: Sequence[object], inventory: Inventory | None
+    arguments: Sequence[object], inventory: Inventory | None
 ) -> Iterator[str]:
     """Yield a message, with a fix, for each invalid argument of ``drill.recovers``.
 
     Names of nodes and guests are only checked if an inventory is given.
     """
-    if not given:
+    if not arguments:
         yield f"drill.recovers needs at least one invariant; write {FOR_EXAMPLE}"
-    for value in given:
+    for value in arguments:
         if is_invariant(value):
             yield from _undeclared_name_errors(value, inventory) if inventory is not None else ()
         elif is_fault(value):
@@ -80,9 +80,9 @@ def _undeclared_name_errors(invariant: object, inventory: Inventory) -> Iterator
             yield _unknown_name_message(name, section, inventory)
 
 
-def wrong_faults(given: Sequence[object], inventory: Inventory) -> Iterator[str]:
+def wrong_faults(arguments: Sequence[object], inventory: Inventory) -> Iterator[str]:
     """Yield a message, with a fix, for each invalid argument of ``drill.fault``."""
-    for value in given:
+    for value in arguments:
         if is_fault(value):
             yield from _target_errors(value, inventory)
         elif is_invariant(value):
@@ -121,9 +121,9 @@ def _unknown_name_message(name: object, section: str, inventory: Inventory) -> s
     names = list(dict.fromkeys([*similar, *declared]))
     others = (key for key in ("nodes", "guests") if key != section)
     other = next((key for key in others if name in getattr(inventory, key)), None)
-    what = f"a {other.removesuffix('s')}, not a {kind}," if other else f"not a {kind}"
+    mismatch = f"a {other.removesuffix('s')}, not a {kind}," if other else f"not a {kind}"
     return (
-        f"{name!r} is {what} in the inventory; its {section} are: "
+        f"{name!r} is {mismatch} in the inventory; its {section} are: "
         f"{join_first(names, SHOWN) or 'none'}"
     )
 
@@ -150,18 +150,18 @@ def seconds_error(value: object) -> str:
     return f"{value!r} is not a number of seconds; pass a number, such as 90"
 
 
-def call_condition(question: Callable[[], object]) -> bool:
+def call_condition(condition: Callable[[], object]) -> bool:
     """Call a ``hold_until`` condition and return its result.
 
     Raises ``ScenarioError`` if it returns a function, which would always be true.
     """
-    said = question()
-    if callable(said):
+    result = condition()
+    if callable(result):
         raise scenario_error(
-            f"drill.hold_until: the condition returned the function {said!r} instead of calling "
+            f"drill.hold_until: the condition returned the function {result!r} instead of calling "
             "it; add ()"
         )
-    return bool(said)
+    return bool(result)
 
 
 def condition_error(value: object) -> str:
@@ -213,10 +213,10 @@ def find_fault_blocks(function: Function) -> Iterator[FaultBlockSource]:
 def find_fault_block_at(place: ScenarioVariableScope) -> FaultBlockSource | None:
     """Return the block whose ``fault`` call is at ``place``, or ``None`` if not in a ``with``."""
     function = place.function_syntax_tree()
-    for written in find_fault_blocks(function) if function is not None else ():
-        for item in filter(_is_fault_call, written.block.items):
-            if place.line in _line_range(item.context_expr):
-                return written
+    for source in find_fault_blocks(function) if function is not None else ():
+        for with_item in filter(_is_fault_call, source.block.items):
+            if place.line in _line_range(with_item.context_expr):
+                return source
     return None
 
 
@@ -232,8 +232,8 @@ def has_custom_code(statements: Iterable[ast.stmt]) -> bool:
     return False
 
 
-def _is_fault_call(item: ast.withitem) -> bool:
-    call = item.context_expr
+def _is_fault_call(with_item: ast.withitem) -> bool:
+    call = with_item.context_expr
     return isinstance(call, ast.Call) and getattr(call.func, "attr", None) == "fault"
 
 
@@ -245,7 +245,7 @@ def _nested_bodies(statement: ast.AST) -> Iterator[list[ast.stmt]]:
         if isinstance(value[0], ast.stmt):
             yield value
         elif isinstance(value[0], ast.ExceptHandler | ast.match_case):
-            yield from (part.body for part in value)
+            yield from (clause.body for clause in value)
 
 
 def _line_range(node: ast.expr) -> range:
@@ -281,9 +281,9 @@ class FaultBlockLinter:
     def __post_init__(self) -> None:
         bound = frozenset(names_bound_in(self.written.function))
         self._values = StaticExpressionEvaluator(self.place, self.drill, self.inventory, bound)
-        for item in self.written.block.items:
-            if item.optional_vars is not None:
-                self._values.mark_names_unknown(item.optional_vars)
+        for with_item in self.written.block.items:
+            if with_item.optional_vars is not None:
+                self._values.mark_names_unknown(with_item.optional_vars)
 
     def mistakes(self, *, promised: bool) -> tuple[str, ...]:
         """Return the block's mistakes as ``FILE:LINE: problem; fix``.
@@ -291,30 +291,30 @@ class FaultBlockLinter:
         ``promised`` means that invariants were already declared before the block.
         """
         body = self.written.block.body
-        parts = [part for statement in body for part in ast.walk(statement)]
-        calls = sum(isinstance(it, ast.Attribute) and it.attr == "recovers" for it in parts)
-        escapes = self._may_declare_elsewhere(parts)
-        found = [
-            *self._lint_attributes(parts),
+        nodes = [node for statement in body for node in ast.walk(statement)]
+        calls = sum(isinstance(node, ast.Attribute) and node.attr == "recovers" for node in nodes)
+        escapes = self._may_declare_elsewhere(nodes)
+        problems = [
+            *self._lint_attributes(nodes),
             *self._lint_statements(body, sure=True),
             *self._lint_calls_after_block(),
         ]
         self.complete = self.complete and not escapes and calls == len(self.certain)
-        if not (found or promised or calls or escapes):
-            found.append((self.written.block.lineno, EMPTY))
+        if not (problems or promised or calls or escapes):
+            problems.append((self.written.block.lineno, EMPTY))
         file = self.place.code.co_filename
         return tuple(
-            dict.fromkeys(f"{format_location(file, it)}: {said}" for it, said in sorted(found))
+            dict.fromkeys(f"{format_location(file, at)}: {text}" for at, text in sorted(problems))
         )
 
     def fault_argument_errors(self) -> Iterator[str]:
         """Yield the mistakes in the arguments of a ``drill.fault`` call that has not run."""
-        for item in filter(_is_fault_call, self.written.block.items):
-            if isinstance(item.context_expr, ast.Call):
-                values, wrong, _ = self._evaluate_arguments(item.context_expr.args)
-                said = [said for _, said in wrong] + [*wrong_faults(values, self.inventory)]
-                at = format_location(self.place.code.co_filename, item.context_expr.lineno)
-                yield from (f"{at}: {it}" for it in said)
+        for with_item in filter(_is_fault_call, self.written.block.items):
+            if isinstance(with_item.context_expr, ast.Call):
+                values, problems, _ = self._evaluate_arguments(with_item.context_expr.args)
+                texts = [text for _, text in problems] + [*wrong_faults(values, self.inventory)]
+                at = format_location(self.place.code.co_filename, with_item.context_expr.lineno)
+                yield from (f"{at}: {text}" for text in texts)
 
     def _is_drill(self, node: ast.expr) -> bool:
         try:
@@ -327,41 +327,41 @@ class FaultBlockLinter:
         call = statement.value if isinstance(statement, ast.Expr) else None
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Attribute):
             return None
-        ours = call.func.attr in WITHIN and self._is_drill(call.func.value)
-        return (call.func.attr, call) if ours else None
+        is_drill_call = call.func.attr in WITHIN and self._is_drill(call.func.value)
+        return (call.func.attr, call) if is_drill_call else None
 
-    def _may_declare_elsewhere(self, parts: Sequence[ast.AST]) -> bool:
+    def _may_declare_elsewhere(self, nodes: Sequence[ast.AST]) -> bool:
         """Return whether code outside this block, such as a helper, might declare invariants."""
-        owners = {id(part.value) for part in parts if isinstance(part, ast.Attribute)}
-        for part in parts:
-            if isinstance(part, ast.Yield | ast.YieldFrom | ast.Await):
+        owners = {id(node.value) for node in nodes if isinstance(node, ast.Attribute)}
+        for node in nodes:
+            if isinstance(node, ast.Yield | ast.YieldFrom | ast.Await):
                 return True
-            if not isinstance(part, ast.Name) or part.id in self._values.meanwhile:
+            if not isinstance(node, ast.Name) or node.id in self._values.meanwhile:
                 continue
-            value = self.place.names.get(part.id, self)
-            if value is self.drill and id(part) in owners:
+            value = self.place.names.get(node.id, self)
+            if value is self.drill and id(node) in owners:
                 continue
-            local = self.place.is_local(part.id) and isinstance(part.ctx, ast.Load)
+            local = self.place.is_local(node.id) and isinstance(node.ctx, ast.Load)
             if value is self.drill or (local and not isinstance(value, PLAIN)):
                 return True
         return False
 
-    def _lint_attributes(self, parts: Sequence[ast.AST]) -> Iterator[Problem]:
+    def _lint_attributes(self, nodes: Sequence[ast.AST]) -> Iterator[Problem]:
         """Yield the calls that a block must not make, and unknown attributes of the drill."""
         fields = getattr(self.kind, "__dataclass_fields__", ())
-        has = {name for name in (*dir(self.drill), *dir(self.kind), *fields) if name[0] != "_"}
-        for part in parts:
-            if not isinstance(part, ast.Attribute) or not self._is_drill(part.value):
+        names = {name for name in (*dir(self.drill), *dir(self.kind), *fields) if name[0] != "_"}
+        for node in nodes:
+            if not isinstance(node, ast.Attribute) or not self._is_drill(node.value):
                 continue
-            if part.attr == "fault":
-                yield part.lineno, NESTED
-            elif part.attr in ("writes", "requests"):
-                yield part.lineno, LATE_WORKLOAD.format(part.attr)
-            elif part.attr not in has and isinstance(part.ctx, ast.Load):
-                similar = get_close_matches(part.attr, has, n=1) or WITHIN
+            if node.attr == "fault":
+                yield node.lineno, NESTED
+            elif node.attr in ("writes", "requests"):
+                yield node.lineno, LATE_WORKLOAD.format(node.attr)
+            elif node.attr not in names and isinstance(node.ctx, ast.Load):
+                similar = get_close_matches(node.attr, names, n=1) or WITHIN
                 yield (
-                    part.lineno,
-                    f"drill has no attribute {part.attr!r}; did you mean {' or '.join(similar)}?",
+                    node.lineno,
+                    f"drill has no attribute {node.attr!r}; did you mean {' or '.join(similar)}?",
                 )
 
     def _lint_calls_after_block(self) -> Iterator[Problem]:
@@ -404,81 +404,83 @@ class FaultBlockLinter:
 
     def _is_never_executed(self, value: ast.expr) -> bool:
         """Return whether an expression looks like a call but is lazy, such as a bare generator."""
-        parts = [it for it in ast.walk(value) if isinstance(it, ast.Attribute)]
-        ours = any(part.attr in WITHIN and self._is_drill(part.value) for part in parts)
+        nodes = [node for node in ast.walk(value) if isinstance(node, ast.Attribute)]
+        uses_drill = any(node.attr in WITHIN and self._is_drill(node.value) for node in nodes)
         if not isinstance(value, ast.Call):
-            return ours and isinstance(value, ast.GeneratorExp | ast.Lambda | ast.Attribute)
+            return uses_drill and isinstance(value, ast.GeneratorExp | ast.Lambda | ast.Attribute)
         try:
             called = self._values.evaluate(value.func)
         except (NotStaticallyEvaluableError, InvalidExpressionError):
             return False
         if isinstance(called, FunctionType):
             return bool(called.__code__.co_flags & LAZY)
-        return ours and (called is map or called is filter)
+        return uses_drill and (called is map or called is filter)
 
     def _lint_undefined_names(self, statement: ast.stmt) -> Iterator[Problem]:
         """Yield a problem for each undefined name in a statement."""
-        for part in ast.walk(statement):
-            if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Load):
+        for node in ast.walk(statement):
+            if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load):
                 try:
-                    self._values.evaluate(part)
+                    self._values.evaluate(node)
                 except NotStaticallyEvaluableError:
                     continue
                 except InvalidExpressionError as error:
-                    yield part.lineno, str(error)
+                    yield node.lineno, str(error)
 
     def _lint_call(self, method: str, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
         """Yield the problems with the arguments of one call of a drill method."""
-        words = {item.arg or "": item.value for item in call.keywords}
-        several = any(isinstance(item, ast.Starred) for item in call.args)
-        if "" in words or (several and method != "recovers"):
+        keywords = {argument.arg or "": argument.value for argument in call.keywords}
+        has_star = any(isinstance(argument, ast.Starred) for argument in call.args)
+        if "" in keywords or (has_star and method != "recovers"):
             self.complete = False
             return
         function = getattr(self.kind, method)
-        words = {current_keyword(function, name): value for name, value in words.items()}
+        keywords = {current_keyword(function, name): value for name, value in keywords.items()}
         try:
-            given = inspect.signature(function).bind(None, *call.args, **words).arguments
+            arguments = inspect.signature(function).bind(None, *call.args, **keywords).arguments
         except TypeError as error:
             yield call.lineno, f"drill.{method}: {error}"
             return
         if method == "recovers":
             yield from self._lint_recovers_call(call, sure=sure)
         for name, why_not in (("condition", condition_error), ("seconds", seconds_error)):
-            values, wrong, _ = self._evaluate_arguments([given[name]] if name in given else [])
-            yield from wrong if sure else ()
-            yield from ((call.lineno, said) for it in values if (said := why_not(it)))
-            if name in given and name == "seconds":
+            values, problems, _ = self._evaluate_arguments(
+                [arguments[name]] if name in arguments else []
+            )
+            yield from problems if sure else ()
+            yield from ((call.lineno, text) for value in values if (text := why_not(value)))
+            if name in arguments and name == "seconds":
                 is_certain = sure and method == "hold" and values and not why_not(values[0])
                 self.holds_s.append(cast(float, values[0]) if is_certain else None)
         self._values.ran = self._values.ran or method == "hold_until"
 
     def _lint_recovers_call(self, call: ast.Call, *, sure: bool) -> Iterator[Problem]:
-        values, wrong, whole = self._evaluate_arguments(call.args)
+        values, problems, is_complete = self._evaluate_arguments(call.args)
         if sure:
             self.certain.append(_line_range(call))
             self.invariants += filter(is_invariant, values)
-            yield from wrong
-        self.complete = self.complete and whole
-        if values or whole:  # a conditional call may name hosts of another site
-            found = invariant_argument_errors(values, self.inventory if sure else None)
-            yield from ((call.lineno, said) for said in found)
+            yield from problems
+        self.complete = self.complete and is_complete
+        if values or is_complete:  # a conditional call may name hosts of another site
+            errors = invariant_argument_errors(values, self.inventory if sure else None)
+            yield from ((call.lineno, error) for error in errors)
 
     def _evaluate_arguments(
         self, nodes: Sequence[ast.expr]
     ) -> tuple[list[object], list[Problem], bool]:
         """Evaluate arguments; return their values and problems, and whether all were evaluated."""
         values: list[object] = []
-        wrong: list[Problem] = []
-        whole = True
+        problems: list[Problem] = []
+        is_complete = True
         for node in nodes:
             try:
                 values += list(self._values.evaluate_all([node]))
             except NotStaticallyEvaluableError:
-                whole = False
+                is_complete = False
             except InvalidExpressionError as error:
-                whole = False
-                wrong.append((node.lineno, str(error)))
-        return values, wrong, whole
+                is_complete = False
+                problems.append((node.lineno, str(error)))
+        return values, problems, is_complete
 
 
 def lint_scenario(
@@ -499,11 +501,11 @@ def lint_scenario(
     source = place.function_syntax_tree()
     if source is None or not place.is_local("drill"):
         return ()
-    found: list[str] = []
-    attributes = (it for it in ast.walk(source) if isinstance(it, ast.Attribute))
-    calls = [it for it in attributes if it.attr == "recovers"]
-    for written in find_fault_blocks(source):
-        foresight = FaultBlockLinter(place, written, drill, kind, inventory)
-        before = promised or any(it.lineno < written.block.lineno for it in calls)
-        found += [*foresight.fault_argument_errors(), *foresight.mistakes(promised=before)]
-    return tuple(found)
+    errors: list[str] = []
+    attributes = (node for node in ast.walk(source) if isinstance(node, ast.Attribute))
+    calls = [node for node in attributes if node.attr == "recovers"]
+    for block_source in find_fault_blocks(source):
+        linter = FaultBlockLinter(place, block_source, drill, kind, inventory)
+        before = promised or any(node.lineno < block_source.block.lineno for node in calls)
+        errors += [*linter.fault_argument_errors(), *linter.mistakes(promised=before)]
+    return tuple(errors)

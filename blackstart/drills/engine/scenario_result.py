@@ -44,11 +44,13 @@ class PendingDrill:
     def verdict(self) -> Verdict:
         """The verdict, without that of the test's other drills."""
         same_test = EngineVerdictReason.SAME_TEST
-        return worst(item.verdict for item in self.judgements if item.name != same_test)
+        return worst(
+            judgement.verdict for judgement in self.judgements if judgement.name != same_test
+        )
 
     def add(self, judgement: Judgement) -> None:
         """Add a judgement, unless one has given the same reason."""
-        if all(judgement.reason != item.reason for item in self.judgements):
+        if all(judgement.reason != earlier.reason for earlier in self.judgements):
             self.added.append(judgement)
 
     def save(self, verdict: Verdict, several: MultiDrillResult | None) -> None:
@@ -104,7 +106,9 @@ class ScenarioResult:
         if not self.judged:
             return "; ".join(judge_error(error, "").reason for error, _ in self.errors)
         judgements = self.deciding_drill.judgements
-        causes = (item.problem for item in judgements if item.verdict is self.verdict)
+        causes = (
+            judgement.problem for judgement in judgements if judgement.verdict is self.verdict
+        )
         return next(causes, "no invariant was evaluated")
 
     def record_error(self, error: BaseException) -> None:

@@ -191,7 +191,7 @@ class SiteLease:
             because += f"; {gap}"
             # A guest without a login is normal, and needs no warning while others hold the lease.
             if not covered or gaps.keys() & self._readable:
-                self._log.note(ProgressMessage(f"{GUARD}: {gap}", ProgressMessageKind.NOTICE))
+                self._log.notice(f"{GUARD}: {gap}")
         self._log.write("guard.answer", guard=GUARD, refusal=None, waived=None, because=because)
         text = f"{GUARD}: {because}" if gaps else f"{GUARD}: passed: {because}"
         self._log.note(ProgressMessage(text, ProgressMessageKind.GUARD_PASSED, guard=GUARD))

@@ -50,9 +50,11 @@ def parse_source_file(file: str) -> ast.Module | None:
 def find_shadowed_test_line(file: str, name: str) -> int:
     """Return the line of a test function that is redefined later in its file, or 0."""
     tree = _parsed_files.get(file)
-    for part in ast.walk(tree) if tree is not None else ():
-        suite = part.body if isinstance(part, ast.Module | ast.ClassDef) else []
-        lines = [it.lineno for it in suite if isinstance(it, Function) and it.name == name]
+    for node in ast.walk(tree) if tree is not None else ():
+        suite = node.body if isinstance(node, ast.Module | ast.ClassDef) else []
+        lines = [
+            child.lineno for child in suite if isinstance(child, Function) and child.name == name
+        ]
         if len(lines) > 1:
             return lines[0]
     return 0
@@ -88,22 +90,22 @@ class ScenarioVariableScope:
 
 def names_bound_in(node: ast.AST) -> set[str]:
     """Return every name that is assigned, defined or imported anywhere in a syntax tree."""
-    found: set[str] = set()
-    for part in ast.walk(node):
-        match part:
+    names: set[str] = set()
+    for child in ast.walk(node):
+        match child:
             case ast.Name(ctx=ast.Store() | ast.Del()):
-                found.add(part.id)
+                names.add(child.id)
             case ast.arg():
-                found.add(part.arg)
+                names.add(child.arg)
             case ast.alias():
-                found.add((part.asname or part.name).partition(".")[0])
+                names.add((child.asname or child.name).partition(".")[0])
             case ast.Global():
-                found.update(part.names)
+                names.update(child.names)
             case ast.MatchMapping(rest=str() as name):
-                found.add(name)
-            case _ if isinstance(getattr(part, "name", None), str):
-                found.add(part.name)  # type: ignore[attr-defined]  # functions, exceptions, patterns
-    return found
+                names.add(name)
+            case _ if isinstance(getattr(child, "name", None), str):
+                names.add(child.name)  # type: ignore[attr-defined]  # functions, exceptions, patterns
+    return names
 
 
 class NotStaticallyEvaluableError(Exception):
@@ -180,7 +182,7 @@ class StaticExpressionEvaluator:
 
     def record_assignment(self, statement: ast.Assign) -> None:
         """Record the names that an assignment binds, with their value if it can be evaluated."""
-        names = [it.id for it in statement.targets if isinstance(it, ast.Name)]
+        names = [target.id for target in statement.targets if isinstance(target, ast.Name)]
         try:
             known = dict.fromkeys(names, self.evaluate(statement.value))
         except (NotStaticallyEvaluableError, InvalidExpressionError):
@@ -222,22 +224,26 @@ class StaticExpressionEvaluator:
             except AttributeError as error:
                 raise InvalidExpressionError(str(error)) from None
         # Reading a property could run any code; looking up a method is safe.
-        found = inspect.getattr_static(owner, name, None)
-        if isinstance(found, FunctionType):
+        attribute = inspect.getattr_static(owner, name, None)
+        if isinstance(attribute, FunctionType):
             return getattr(owner, name)
         raise NotStaticallyEvaluableError
 
     def _evaluate_call(self, node: ast.Call) -> object:
-        makes = self.evaluate(node.func)
-        if not isinstance(makes, FunctionType) or not makes.__module__.startswith(MAKERS):
+        factory = self.evaluate(node.func)
+        if not isinstance(factory, FunctionType) or not factory.__module__.startswith(MAKERS):
             raise NotStaticallyEvaluableError
-        if "site" in inspect.signature(makes).parameters:
+        if "site" in inspect.signature(factory).parameters:
             raise NotStaticallyEvaluableError
-        words = {it.arg: self.evaluate(it.value) for it in node.keywords if it.arg is not None}
-        if len(words) < len(node.keywords):
+        keywords = {
+            keyword.arg: self.evaluate(keyword.value)
+            for keyword in node.keywords
+            if keyword.arg is not None
+        }
+        if len(keywords) < len(node.keywords):
             raise NotStaticallyEvaluableError
-        given = tuple(self.evaluate_all(node.args))
+        arguments = tuple(self.evaluate_all(node.args))
         try:
-            return makes(*given, **words)
+            return factory(*arguments, **keywords)
         except Exception as error:
             raise InvalidExpressionError(f"{type(error).__name__}: {error}") from None

@@ -72,7 +72,7 @@ class ProbeRecording:
 
     def save(self, others: Sequence[ProbeSeries] = ()) -> None:
         """Save the probes' samples, followed by these others."""
-        text = ",\n".join(item.model_dump_json() for item in (*self.series, *others))
+        text = ",\n".join(series.model_dump_json() for series in (*self.series, *others))
         self.log.save("samples.json", f"[{text}]")
 
 
@@ -116,15 +116,15 @@ class RecoveryWaiter:
     _last_status: str = ""
     _refreshed_at: float | None = None
 
-    def run(self, bound_s: float, reverted_at: float = -math.inf) -> RecoveryWaitResult:
-        """Wait for recovery for at most ``bound_s`` seconds, and return what did not recover.
+    def run(self, timeout_s: float, reverted_at: float = -math.inf) -> RecoveryWaitResult:
+        """Wait for recovery for at most ``timeout_s`` seconds, and return what did not recover.
 
         A short fault can fall between two requests, so every probe must first send one after
-        ``reverted_at``, even if that takes longer than ``bound_s``. A subject whose probe sends
+        ``reverted_at``, even if that takes longer than ``timeout_s``. A subject whose probe sends
         none has not recovered.
         """
         clock = self.site.clock
-        deadline = clock.monotonic() + bound_s
+        deadline = clock.monotonic() + timeout_s
         while True:
             self._refresh_lost_guests()
             if clock.monotonic() - reverted_at >= SERVICE_START_S:
@@ -205,12 +205,12 @@ class RecoveryWaiter:
         subjects = self.probes.subjects()
         down = {name for name in subjects if self.probes.held(name) is None}
         awaited = ", ".join(name for name in waiting if name in down)
-        said = awaited or f"all of them to stay healthy for {self.hold_s:.0f} s"
-        show = self.remind if said == self._last_status else self.progress
-        self._last_status = said
+        status = awaited or f"all of them to stay healthy for {self.hold_s:.0f} s"
+        show = self.remind if status == self._last_status else self.progress
+        self._last_status = status
         text = (
             f"{len(subjects) - len(down)} of {len(subjects)} probed targets respond; waiting for "
-            f"{said}"
+            f"{status}"
         )
         show(ProgressMessage(text, ProgressMessageKind.PROGRESS))
 
@@ -228,13 +228,13 @@ def make_ha_start_predicate(site: SiteDrivers) -> Callable[[str, str], bool]:
         ha = site.cluster.high_availability().value
         if ha is None:
             return None
-        return frozenset(str(item.vmid) for item in ha.managed if not item.blocking_ha_state)
+        return frozenset(str(entry.vmid) for entry in ha.managed if not entry.blocking_ha_state)
 
     def may_start(node: str, guest: str) -> bool:
         if not hypervisor_of(site.inventory, node).clustered:
             return False
-        found = ha_managed_vmids()
-        return found is None or guest in found
+        vmids = ha_managed_vmids()
+        return vmids is None or guest in vmids
 
     return may_start
 

@@ -64,16 +64,16 @@ class ParameterizedFault:
 
 
 def tune(
-    site: SiteDrivers, terms: DrillOptions, fault: Fault, holds: FaultBlockDuration
+    site: SiteDrivers, options: DrillOptions, fault: Fault, holds: FaultBlockDuration
 ) -> ParameterizedFault:
     """Resolve the parameters of a fault. Raises ``UsageError`` or ``DriverError``."""
     try:
-        settings = settings_for(fault.name, terms.settings)
+        settings = settings_for(fault.name, options.settings)
     except ValueError as error:
         raise UsageError(str(error)) from None
     if (
         isinstance(fault, FileCorruptingFault)
-        and NoOpenWritesGuard.name in terms.waive
+        and NoOpenWritesGuard.name in options.waive
         and not site.twin
     ):
         fault = fault.without_certain_damage(site)
@@ -82,14 +82,16 @@ def tune(
         if isinstance(fault, SupportsRealisticStrength)
         else RealisticFaultCriteria()
     )
-    event = with_reboot_requirements(site, terms, event)
-    own = dict(fault.parameter_values(site)) if isinstance(fault, TunableFault) else {}
-    is_held = DURATION.name not in own and (terms.duration is not None or _stays_active(fault))
-    given = dict(own)
-    if is_held and terms.duration != AUTO and (terms.duration or holds.certain_s):
-        given[DURATION.name] = max(float(terms.duration or 0.0), holds.certain_s)
+    event = with_reboot_requirements(site, options, event)
+    fault_values = dict(fault.parameter_values(site)) if isinstance(fault, TunableFault) else {}
+    is_held = DURATION.name not in fault_values and (
+        options.duration is not None or _stays_active(fault)
+    )
+    requested = dict(fault_values)
+    if is_held and options.duration != AUTO and (options.duration or holds.certain_s):
+        requested[DURATION.name] = max(float(options.duration or 0.0), holds.certain_s)
     if is_held and event.duration_s:
-        given.setdefault(DURATION.name, event.duration_s)
+        requested.setdefault(DURATION.name, event.duration_s)
 
     values: dict[str, Value] = {}
     defaults: dict[str, Value] = {}
@@ -97,8 +99,8 @@ def tune(
     # The duration comes last, because the other parameters decide which timeouts it must exceed.
     for parameter in sorted(kind_of(fault.name).parameters, key=_is_duration):
         name = parameter.name
-        is_automatic = name not in given and (name != DURATION.name or terms.duration == AUTO)
-        default = parameter.default if is_automatic else given.get(name)
+        is_automatic = name not in requested and (name != DURATION.name or options.duration == AUTO)
+        default = parameter.default if is_automatic else requested.get(name)
         if default is not None:
             wanted = (is_automatic and _required(event, name, values)) or default
             limit = wanted if site.twin else _consented(site, fault, parameter) or default
@@ -114,22 +116,22 @@ def tune(
         values[DURATION.name] = strongest([values.get(DURATION.name, 0.0), holds.certain_s])
 
     untested = (
-        item.tests
-        for item in event.requirements
-        if item.parameter in values
-        and item.applies_to(values)
-        and not is_at_least(values[item.parameter], item.value)
+        requirement.tests
+        for requirement in event.requirements
+        if requirement.parameter in values
+        and requirement.applies_to(values)
+        and not is_at_least(values[requirement.parameter], requirement.value)
     )
     strength = FaultStrength(
-        values=dict(sorted(values.items(), key=lambda item: item[0] != DURATION.name)),
+        values=dict(sorted(values.items(), key=lambda entry: entry[0] != DURATION.name)),
         defaults=defaults,
         untested=tuple(dict.fromkeys((*untested, *event.untested))),
         context=event.context,
         open_ended=is_held and holds.open_ended,
     )
-    if isinstance(fault, TunableFault) and not values.items() <= own.items():
+    if isinstance(fault, TunableFault) and not values.items() <= fault_values.items():
         fault = fault.with_parameters(values)
-    ignored = tuple(name for name in terms.settings if name not in {*values, UNITS.name})
+    ignored = tuple(name for name in options.settings if name not in {*values, UNITS.name})
     return ParameterizedFault(
         fault, strength, strength.duration_s if is_held else 0.0, unconsented, ignored
     )
@@ -139,8 +141,8 @@ def _required(
     event: RealisticFaultCriteria, name: str, values: Mapping[str, Value]
 ) -> Value | None:
     """Return what the real event requires of a parameter, given the values of the others."""
-    applying = (item for item in event.requirements if item.applies_to(values))
-    required = [item.value for item in applying if item.parameter == name]
+    applying = (requirement for requirement in event.requirements if requirement.applies_to(values))
+    required = [requirement.value for requirement in applying if requirement.parameter == name]
     return strongest(required) if required else None
 
 

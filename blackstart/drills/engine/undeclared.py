@@ -143,13 +143,13 @@ def migrated_guests(hosts: Mapping[str, HostStatesAroundFault]) -> frozenset[str
 def wait_for_undeclared(
     site: SiteDrivers,
     before: SiteFacts,
-    tell: Callable[[str], None] = lambda _: None,
+    report: Callable[[str], None] = lambda _: None,
     compared: Collection[str] = (),
 ) -> None:
     """Wait up to 300 s for the guests that the inventory omits to start and boot again.
 
     A stopped guest is no longer awaited once its node has finished starting guests or does not
-    respond, unless high availability may still start it. At each poll, ``tell`` is called with a
+    respond, unless high availability may still start it. At each poll, ``report`` is called with a
     message that names the missing guests. The ``compared`` ones were awaited with their hosts.
     """
     awaited = [key for key in before.undeclared_guest_states if key not in compared]
@@ -161,7 +161,7 @@ def wait_for_undeclared(
             key for key, state in _read_guest_states(site, awaited).items() if state.value == DOWN
         ]
         if down:
-            tell(f"undeclared guests to start again (not in the inventory): {', '.join(down)}")
+            report(f"undeclared guests to start again (not in the inventory): {', '.join(down)}")
         nodes = dict.fromkeys(_split_guest_key(key)[0] for key in down)
         if any(_is_starting_guests(site, node, before.taken_at) for node in nodes):
             return None
@@ -171,7 +171,7 @@ def wait_for_undeclared(
     def poll_guests_booted() -> bool | None:
         late = [key for key in _still_booting(before, site.facts()) if key not in compared]
         if late:
-            tell(f"undeclared guests to boot: {', '.join(late)}")
+            report(f"undeclared guests to boot: {', '.join(late)}")
         return None if late else True
 
     deadline = site.clock.monotonic() + BOUND_S

@@ -99,7 +99,7 @@ class Measurement(DrillComponent):
         return ()
 
     def close(self) -> None:
-        """Stop, and release everything. This is called once, even if ``start`` never was."""
+        """Stop, and release everything. Once the guards have passed, every ending calls this."""
 
 
 def close_all(measurements: list[Measurement]) -> None:

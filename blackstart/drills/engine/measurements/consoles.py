@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.measurements.base import Measurement
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import ConsoleRecorderProtocol
 from blackstart.errors import DriverError, describe_error
 from blackstart.model.hosts.stopped_boot import (
@@ -136,9 +135,7 @@ class ConsoleRecorder(Measurement):
         if line:
             machine.quoted = len(output)
             quoted = mask_log_line(" ".join(line.split()))[:160]
-            self.log.note(
-                ProgressMessage(f"console of {host}: {quoted!r}", ProgressMessageKind.WAITING)
-            )
+            self.log.waiting(f"console of {host}: {quoted!r}")
 
     def _accepts_login(self, host: str) -> bool:
         """Return whether a new ssh login works; an old connection can outlive a failed boot."""

@@ -13,7 +13,6 @@ from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.measurements.silences import AlertSilencer
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import impact
@@ -88,7 +87,7 @@ class DrillMonitoringReader(Measurement):
     def on_approved(self) -> None:
         """Say who may be notified, and which monitors go down."""
         for text in self._notices():
-            self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+            self.log.notice(text)
 
     def _notices(self) -> Iterator[str]:
         notifying = self._servers
@@ -177,7 +176,7 @@ class DrillMonitoringReader(Measurement):
             self._baseline,
             outage,
             clock=clock,
-            report=lambda text: self.log.note(ProgressMessage(text, ProgressMessageKind.WAITING)),
+            report=self.log.waiting,
             previous=[*self._reads],
         )
         self._reads.extend(snapshots)

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.errors import DriverError, Refusal
 from blackstart.observe.monitors import alertmanager
 from blackstart.observe.monitors.client import parsing
@@ -67,7 +66,7 @@ class AlertSilencer:
             if has_ended:
                 self._servers.remove(server)
             if text:
-                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+                self.log.notice(text)
 
 
 def _refusal(problem: str) -> Refusal:

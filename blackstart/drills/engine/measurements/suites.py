@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.options import ProgressMessage
 from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -36,23 +36,17 @@ class DrillTestSuiteRunner(Measurement):
         """Say that a plan runs no suite."""
         for suite in self.drill.suites if self.drill.options.plan_only else ():
             text = f"the testinfra suite {suite.name} must pass before and after the fault"
-            self.log.note(
-                ProgressMessage(f"{text}; a plan does not run it", ProgressMessageKind.NOTICE)
-            )
+            self.log.notice(f"{text}; a plan does not run it")
 
     def after_baselines(self) -> None:
         """Run each suite once. Raises ``Refusal`` unless all of them pass."""
         for suite in self.drill.suites:
             if self.site.simulated:
                 text = f"the testinfra suite {suite.name} does not run on a simulated site"
-                self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+                self.log.notice(text)
                 continue
             with self.log.phase(NAME, suite.name):
-                self.log.note(
-                    ProgressMessage(
-                        f"running the testinfra suite {suite.name}", ProgressMessageKind.WAITING
-                    )
-                )
+                self.log.waiting(f"running the testinfra suite {suite.name}")
                 run = self._before[suite] = self._run(suite)
                 self._report(run, "before")
                 if problems := steady_state_problems(run):
@@ -75,7 +69,7 @@ class DrillTestSuiteRunner(Measurement):
     def _run_until_passing(
         self, suite: PytestSuite, before: PytestSuiteResult, deadline: float
     ) -> PytestSuiteResult:
-        remind = MessageThrottle(self.drill.clock, self.log.note)
+        remind = MessageThrottle(self.drill.clock, self.log.waiting)
         pause_s = RETRY_S
         while True:
             run = self._run(suite)
@@ -86,9 +80,7 @@ class DrillTestSuiteRunner(Measurement):
             if not pending or left_s <= 0:
                 return run
             text = f"waiting for {pending[0].target} to pass (at most {format_duration(left_s)})"
-            (self.log.note if pause_s == RETRY_S else remind)(
-                ProgressMessage(text, ProgressMessageKind.WAITING)
-            )
+            (self.log.waiting if pause_s == RETRY_S else remind)(text)
             self.drill.clock.sleep(min(pause_s, left_s))
             pause_s = min(pause_s * 1.5, LONGEST_RETRY_S)
 
@@ -112,4 +104,4 @@ class DrillTestSuiteRunner(Measurement):
             f"{run.count(outcome)} {outcome}" for outcome in SuiteTestOutcome if run.count(outcome)
         )
         text = f"testinfra suite {run.suite} {when} the fault: {totals or 'no results'}"
-        self.log.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
+        self.log.notice(text)

@@ -17,7 +17,6 @@ from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.safety.open_canaries import PLANNED, REMOVED, CanaryLocation
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drills.workloads.canary import TIMEOUT_S, CanaryClient, directory_name
 from blackstart.drills.workloads.canary_scope import affected_canaries
 from blackstart.drills.workloads.causes import LossExplainer
@@ -66,9 +65,9 @@ class DrillWorkloads(Measurement):
             names = ", ".join([*(workload.name for workload in declared), *self._canaries])
             texts = [f"a simulation runs no workload or canary: {names}"]
             self._canaries = {}
-        kind = ProgressMessageKind.NOTICE if site.simulated else ProgressMessageKind.DETAIL
+        show = self.log.notice if site.simulated else self.log.note
         for text in texts:
-            self.log.note(ProgressMessage(text, kind))
+            show(text)
 
     def before_baselines(self) -> None:
         """Journal each canary's directory, and start writing. Raises ``Refusal``."""
@@ -90,7 +89,7 @@ class DrillWorkloads(Measurement):
         for running in self._running:
             if left_s := running.seconds_until_ready():
                 text = f"{running.name} writes for {format_duration(left_s)} more"
-                self._note(f"{text}, to outlast its max_data_loss", ProgressMessageKind.WAITING)
+                self.log.waiting(f"{text}, to outlast its max_data_loss")
                 self.site.clock.sleep(left_s)
 
     def _refusal(self, name: str, problem: str) -> str:
@@ -144,9 +143,7 @@ class DrillWorkloads(Measurement):
     def _wait(
         self, goal: str, is_pending: Callable[[RunningWorkload], bool], deadline: float
     ) -> None:
-        remind = MessageThrottle(
-            self.site.clock, partial(self._note, kind=ProgressMessageKind.WAITING)
-        )
+        remind = MessageThrottle(self.site.clock, self.log.waiting)
 
         def poll_is_done() -> bool | None:
             pending = [running.name for running in self._running if is_pending(running)]
@@ -170,7 +167,7 @@ class DrillWorkloads(Measurement):
         for name in names:
             if name in errors:
                 text = f"cannot remove {self._canaries[name].location}: {errors[name]}; later, run"
-                self._note(f"{text}: {blackstart_command('recover')}", ProgressMessageKind.NOTICE)
+                self.log.notice(f"{text}: {blackstart_command('recover')}")
             else:
                 self.log.write(REMOVED, name=name)
         for canary in self._canaries.values():
@@ -197,6 +194,3 @@ class DrillWorkloads(Measurement):
         calls = {name: partial(method, self._canaries[name]) for name in names}
         outcomes = gather(calls, workers=len(calls), timeout_s=6 * TIMEOUT_S)
         return {name: error for name, error in outcomes.items() if error is not None}
-
-    def _note(self, text: str, kind: ProgressMessageKind) -> None:
-        self.log.note(ProgressMessage(text, kind))

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven, last_reads
+from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.host_states import DrillHostStates
-from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.drills.engine.last_reads import (
     FRESH_S,
     RECENT_S,
@@ -16,6 +16,7 @@ from blackstart.drills.engine.last_reads import (
     CachedServicesSource,
     PreviousDrillFactsCache,
 )
+from blackstart.drills.engine.recovery import wait_for_hosts
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.loader.inventory import parse
@@ -24,13 +25,14 @@ from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.harness import Harness
+from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.invariants.drill_evidence import good
 from tests.support.sites.inventories import small_site
 from tests.support.states.comparison_context import SITE
 from tests.support.states.host_states import page, state
 
-LOG = SimpleNamespace(save=lambda *_: None, note=print)
+LOG = log_without_files()
 
 
 class WebServer(Host):
@@ -165,11 +167,14 @@ def test_early_dhcp_offers_count_only_if_the_site_was_already_back(
             self._started["lan"].result()
             self.source.offers = ("router", "late guest")
 
-    site = site_of(Host(statuses), offer_listener=Listener(Network(), ["lan"]))
+    site = site_of(Host(statuses), offer_listener=Listener(Network(), ["lan"]), twin=False)
     states = DrillHostStates(site, LOG)
     states.read_baselines()
 
-    InvariantEvaluator(site, LOG).wait_for_hosts(states, {"box": 100})
+    plan = SimpleNamespace(extra_downtime_s={})
+    drill = DrillContext(site, SimpleNamespace(budget_s=100), LOG, site.clock, None, (), None)
+    drill.plans, drill.hosts = [plan], states
+    wait_for_hosts(drill)
 
     assert site.offer_listener.scan("lan").value == expected
     assert site.offer_listener.scan("lan").value == ("router", "late guest")

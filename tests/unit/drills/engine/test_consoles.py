@@ -18,7 +18,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line
 from blackstart.practice.simulation.world import SimulatedSiteState
-from blackstart.reports.drill.terminal import BriefProgressPrinter
+from tests.support.drills.logs import log_without_files
 from tests.support.sites.power_outage_site import Bench
 
 SHELL = (
@@ -187,7 +187,7 @@ def test_last_console_message_is_printed_once_during_a_long_wait_for_boot(
     shown, said = iter([""]), []
     screen = SimpleNamespace(shown=lambda: next(shown, console))
     site = replace(bench(tmp_path, SimulatedSiteState).site, record_console=lambda host: screen)
-    consoles = record_a1(site, BriefProgressPrinter(site.clock.monotonic, said.append))
+    consoles = record_a1(site, log_without_files(said.append))
     for _ in range(80):
         site.clock.sleep(10)
         assert consoles.abort_reason() is None

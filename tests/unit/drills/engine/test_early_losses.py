@@ -8,6 +8,7 @@ from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
+from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.behaviour_states import APP, host
 from tests.support.states.comparison_context import SITE
@@ -41,7 +42,7 @@ def wait_for_recovery(app, *, next_job_s=3600, others=(), silent=("service/app",
         twin=False,
         poll_s=1,
     )
-    log = SimpleNamespace(save=lambda *_: None, note=lambda text: notes.append((box.now, text)))
+    log = log_without_files(lambda text: notes.append((box.now, text)))
     states = DrillHostStates(site, log)
     states.read_baselines()
     probes = SimpleNamespace(

@@ -10,6 +10,7 @@ from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.model import ContainerState, HostState
 from blackstart.observe.hoststate.waiting import TimestampedHostState
+from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.came_back import judge_host
 from tests.support.states.comparison_context import SITE, TODAY
@@ -44,7 +45,7 @@ def failures(reversibility, clock_step_s=0, **fields):
     host, inventory = FailingHost([200]), parse(SITE, "site")
     readers = {"state_readers": {"box": host}, "guest_readers": {}, "cluster_views": None}
     site = SimpleNamespace(inventory=inventory, clock=host, **readers)
-    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, log_without_files())
     states.read_baselines()
     host.now, host.offset = ENDED_AT, host.offset + clock_step_s
     states.record_fault(FaultPlan("nas-stop", "nas", reversibility, (), (), **fields), BEGAN_AT)

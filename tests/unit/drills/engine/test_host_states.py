@@ -8,6 +8,7 @@ from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
+from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.came_back import judge_host
 from tests.support.states.comparison_context import SITE, TODAY
@@ -38,7 +39,7 @@ def test_http_error_after_a_fault_fails_only_if_it_persists_until_the_recovery_d
         guest_readers={},
         cluster_views=None,
     )
-    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, log_without_files())
     states.read_baselines()
     awaited = []
     states.wait_until_back({"box": 300}, awaited.append)
@@ -62,9 +63,7 @@ def test_drill_that_ends_early_reports_a_damaged_file_system_and_nothing_else(li
         cluster_views=None,
     )
     reported = []
-    log = SimpleNamespace(
-        save=lambda *_: None, note=print, verdicts=[], record_judgement=reported.append
-    )
+    log = log_without_files(verdicts=[], record_judgement=reported.append)
     states = DrillHostStates(site, log)
     states.read_baselines()
     InvariantEvaluator(site, log).judge_hosts_after_early_end(states)

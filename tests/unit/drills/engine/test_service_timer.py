@@ -8,6 +8,7 @@ import pytest
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.loader.inventory import parse
+from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.comparison_context import SITE
 from tests.support.states.outage_states import BEFORE, host
@@ -50,7 +51,7 @@ def test_host_state_is_polled_to_time_service_recovery_only_if_the_baseline_read
         subjects=lambda: ["node/box"],
         held=lambda _: box.now - PINGS_AT if box.now >= PINGS_AT else None,
     )
-    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, log_without_files())
     states.read_baselines()
     box.now = 0
     wait = RecoveryWaiter(site, probes, HOLD_S, print)
@@ -85,7 +86,7 @@ def test_healthy_early_read_postpones_the_deciding_one_to_the_end_of_the_hold(fa
     site = SimpleNamespace(
         inventory=inventory, clock=box, twin=False, cluster_views=None, **readers
     )
-    states = DrillHostStates(site, SimpleNamespace(save=lambda *_: None, note=print))
+    states = DrillHostStates(site, log_without_files())
     states.read_baselines()
     hold_ends_at = 12 + inventory.hold
     box.now = 13

@@ -31,7 +31,7 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
         progress=told.append,
         lost_guests=lambda: {"box": "its node has started its guests, and box is stopped"},
     )
-    wait.run(bound_s=2.0)
+    wait.run(timeout_s=2.0)
     assert told == ["1 of 3 probed targets respond; waiting for guest/k1"]
 
 
@@ -41,7 +41,7 @@ def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_requir
     probes: Any = SimpleNamespace(
         subjects=lambda: {"guest/box"}, held=lambda _: site.clock.monotonic() - back_at
     )
-    assert RecoveryWaiter(site, probes, 5.0, lambda _: None).run(bound_s=60.0).missing == ()
+    assert RecoveryWaiter(site, probes, 5.0, lambda _: None).run(timeout_s=60.0).missing == ()
     assert 5.0 <= site.clock.monotonic() - back_at <= 5.1
 
 
@@ -80,7 +80,7 @@ def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
     probes.start()
     try:
         assert dropped.wait(60)
-        result = RecoveryWaiter(site, probes, hold_s, lambda _: None).run(bound_s=60.0)
+        result = RecoveryWaiter(site, probes, hold_s, lambda _: None).run(timeout_s=60.0)
     finally:
         (series,) = probes.stop()
     assert result.missing == ()
@@ -97,7 +97,7 @@ def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
     site = replace(site_of(SimulatedSiteState(shared_site())), clock=clock, poll_s=0.02)
     probes.start()
     try:
-        RecoveryWaiter(site, probes, 0.0, lambda _: None).run(bound_s=60.0)
+        RecoveryWaiter(site, probes, 0.0, lambda _: None).run(timeout_s=60.0)
         reverted_at = clock.monotonic()
         result = RecoveryWaiter(site, probes, 0.0, lambda _: None).run(0.0, reverted_at)
     finally:

@@ -32,6 +32,7 @@ from tests.support.copies.scripted_twin import (
     run,  # noqa: F401
 )
 from tests.support.copies.twin_states import SITE, snapshot
+from tests.support.drills.logs import log_without_files
 from tests.support.states.came_back import judge_host
 from tests.support.states.cluster_views import LEADER, cluster, member
 
@@ -118,7 +119,7 @@ class Host:
 
 
 def drill(host, _monkeypatch):
-    states = DrillHostStates(host, SimpleNamespace(save=host.run, note=host.run))
+    states = DrillHostStates(host, log_without_files())
     states.read_baselines()
     states.wait_until_back({"nas": BUDGET_S}, host.run)
     judgements, _ = judge_host(INVENTORY, "nas", states.records["nas"], TODAY)

@@ -1,0 +1,126 @@
+"""Prove what a fault did: that it took effect, that it lasted, and that its target healed.
+
+Each negative proof becomes a judgement, so the drill cannot pass.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from blackstart.drills.engine.clock import (
+    SingleRetryClock,
+)
+from blackstart.drills.engine.context import DrillComponent
+from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.faults.base import (
+    AFFECTED,
+    FaultConfirmation,
+    FaultReversibility,
+    SelfHealingFault,
+    ShutdownResult,
+    SupportsActiveFaultCheck,
+    UnobservedFaultResult,
+)
+from blackstart.drills.faults.power_loss import PowerCutConfirmation
+from blackstart.drills.faults.restore.judge import (
+    FailedRecoveryResult,
+    prove_side_effects_ended,
+    side_effects,
+)
+from blackstart.model.results.host_comparison import service_path
+from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.verdict import Judgement, Verdict
+
+
+class FaultProofRecorder(DrillComponent):
+    """Obtains and journals the proofs of a drill's first fault."""
+
+    def record_effect(self, proof: FaultConfirmation) -> None:
+        """Record the result of ``Fault.prove_active``."""
+        log = self.log
+        target = self.drill.plan.target
+        names = {"fault": self.drill.plan.fault, "target": target}
+        log.write("fault.active" if proof.holds else "fault.inactive", **names, proof=proof.detail)
+        if isinstance(proof, PowerCutConfirmation) and proof.reason is not None:
+            log.notice(proof.detail)
+            has_failed = proof.reason.verdict == Verdict.FAIL
+            record = log.record_failure if has_failed else log.record_unproven
+            record(proof.reason, target, proof.detail)
+            return
+        log.note(proof.detail)
+        if not proof.holds:
+            prefix = "" if isinstance(proof, UnobservedFaultResult) else "the fault had no effect: "
+            log.record_unproven(
+                EngineVerdictReason.NO_EFFECT, self.drill.fault.target, prefix + proof.detail
+            )
+        elif isinstance(proof, ShutdownResult) and proof.stop_s is None:
+            log.record_failure(EngineVerdictReason.NOT_OFF, target, proof.detail)
+        elif isinstance(proof, ShutdownResult):
+            log.write("fault.stopped", **names, stop_s=proof.stop_s)
+
+    def prove_lasted(self) -> bool:
+        """Return whether the fault is proven to be still active; one that ends by itself is not."""
+        fault = self.drill.fault
+        plan = self.drill.plan
+        site = replace(self.site, clock=SingleRetryClock(self.drill.clock))
+        if isinstance(fault, SupportsActiveFaultCheck):
+            proof = fault.prove_lasting(site, plan)
+        elif plan.reversibility is FaultReversibility.REVERSIBLE:
+            proof = fault.prove_active(site, plan)
+        else:
+            return False
+        self.log.write("fault.lasted", holds=proof.holds, proof=proof.detail)
+        if not proof.holds:
+            reason = f"the fault ended earlier than planned: {proof.detail}"
+            self.log.record_unproven(EngineVerdictReason.DID_NOT_LAST, fault.target, reason)
+        return proof.holds
+
+    def wait_until_healed(self) -> bool:
+        """Wait for a target that must recover without the undo; return false if it did not."""
+        fault = self.drill.fault
+        plan = self.drill.plan
+        if not isinstance(fault, SelfHealingFault):
+            return True
+        self.log.waiting(f"waiting for {fault.target} to recover by itself, before the undo")
+        proof = fault.prove_healed(self.site, plan)
+        if proof.holds and side_effects(plan):
+            others = prove_side_effects_ended(self.site, plan)
+            proof = proof if others.holds else others
+        # A dead-man timer that fired meanwhile would look like a recovery.
+        self.drill.clock.raise_if_aborted()
+        self.log.write("fault.healed", holds=proof.holds, proof=proof.detail)
+        self._record_healing(proof)
+        return proof.holds
+
+    def undo_only_the_stop(self, rollback: FaultRollbackRunner) -> None:
+        """Start what the fault stopped on purpose, and judge whether the rest follows by itself."""
+        drill = self.drill
+        others = side_effects(drill.plan)
+        steps = tuple(step for step in drill.plan.undo if step not in others)
+        partial_plan = replace(drill.plan, undo=steps)
+        rollback.send(partial_plan, drill.fault)
+        self.log.waiting("waiting for the service to start, and for what stopped with it to follow")
+        if drill.fault.prove_reverted(self.site, partial_plan).holds:
+            with drill.clock.watching_abort_conditions(drill.abort_if_halted):
+                self._record_healing(prove_side_effects_ended(self.site, drill.plan))
+
+    def _record_healing(self, proof: FaultConfirmation) -> None:
+        target = self.drill.fault.target
+        self.log.note(proof.detail)
+        if isinstance(proof, UnobservedFaultResult):
+            self.log.record_unproven(EngineVerdictReason.NOT_RECOVERED, target, proof.detail)
+        elif isinstance(proof, FailedRecoveryResult):
+            for key, reason in proof.causes.items():
+                self.log.record_judgement(
+                    Judgement(
+                        name=EngineVerdictReason.NOT_HEALED,
+                        target=target,
+                        verdict=Verdict.FAIL,
+                        reason=reason,
+                        evidence=(f"{AFFECTED}: {key}",),
+                        path=service_path(target, key),
+                    ).with_fix(proof.fixes.get(key, ""))
+                )
+        elif not proof.holds:
+            reason = f"the target did not recover by itself: {proof.detail}"
+            self.log.record_failure(EngineVerdictReason.NOT_HEALED, target, reason)

@@ -1,0 +1,142 @@
+"""Wait for a site after the undo: for its probes, then its hosts, and then for it to settle."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from blackstart.drills.engine.context import DrillContext
+from blackstart.drills.engine.floating_addresses import with_floating_addresses
+from blackstart.drills.engine.measurements.base import Recovery
+from blackstart.drills.engine.preflight import (
+    with_test_leases,
+)
+from blackstart.drills.engine.reminder import (
+    MessageThrottle,
+    wait_reporter,
+)
+from blackstart.drills.engine.settling import POLLERS, SettleWaiter
+from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
+from blackstart.drills.engine.undeclared import (
+    compared_guests,
+    migrated_guests,
+    with_undeclared_containers,
+)
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.drivers.time import Deadline
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.pace import paced
+
+TWIN_GRACE_S = paced(90.0)
+"""Added to each budget on twins, so that a tight objective does not fail a slow copy."""
+
+
+def wait_for_probes(drill: DrillContext) -> float | None:
+    """Wait for the probed subjects, and return ``RecoveryWaitResult.confirmed_at``."""
+    site = drill.site
+    clock = drill.clock
+    counted_from = drill.began_at + drill.downtime_s
+    deadline = Deadline(clock, counted_from + drill.options.budget_s)
+    if site.twin:  # its boot has ended, however long that took
+        counted_from = clock.monotonic() + TWIN_GRACE_S
+
+    def report_progress(text: str) -> None:
+        drill.log.write("recover.progress", text=str(text))
+        drill.log.note(text)
+
+    with drill.log.phase("recover", f"waiting up to {deadline.remaining_s():.0f} s for recovery"):
+        waiter = RecoveryWaiter(
+            site,
+            drill.probes.session,
+            site.inventory.hold,
+            report_progress,
+            lambda: find_guests_left_stopped(site, drill.plan.nodes_down, drill.began_wall),
+            _subject_deadlines(drill, counted_from + site.inventory.hold),
+            MessageThrottle(clock, drill.log.note),
+            lambda: drill.hosts.read_during_hold({drill.plan.target, *drill.blast_radius}),
+            drill.began_at,
+            drill.hosts.watch_for_losses(deadline.at).find_lost,
+        )
+        result = waiter.run(deadline.remaining_s(), reverted_at=clock.monotonic())
+        drill.log.write("recover.end", missing=result.missing, lost=dict(result.lost))
+        drill.unrecovered = result.missing
+        drill.stopped_guests = tuple(result.lost)
+        for reason in result.lost.values():
+            drill.log.note(reason)
+    return result.confirmed_at
+
+
+def wait_for_hosts(drill: DrillContext) -> Recovery:
+    """Wait for each host to return to its earlier state, until its budget ends.
+
+    Listening for DHCP offers begins meanwhile. It counts only if every host was already back,
+    because a guest that starts late may run a second DHCP server.
+    """
+    counted_from = drill.recovery_ended_at if drill.site.twin else drill.began_at + drill.downtime_s
+    deadlines = {
+        subject.partition("/")[2]: at
+        for subject, at in _subject_deadlines(drill, counted_from).items()
+        if subject.startswith(("node/", "guest/"))
+    }
+    # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
+    deadlines |= dict.fromkeys(drill.stopped_guests, counted_from)
+    listener = drill.site.offer_listener
+    is_listening_valid = False
+    if listener is not None:
+        listener.start()
+    try:
+        drill.hosts.wait_until_back(deadlines, wait_reporter(drill.clock, drill.log.note))
+        is_listening_valid = not drill.hosts.has_waited
+    finally:
+        if listener is not None and not is_listening_valid:
+            listener.discard()
+    has_losses = bool(drill.unrecovered) or drill.hosts.has_losses
+    return Recovery(counted_from, counted_from + drill.options.budget_s, deadlines, has_losses)
+
+
+def _subject_deadlines(drill: DrillContext, counted_from: float) -> dict[str, float]:
+    extra_s = drill.plan.extra_downtime_s
+    return {
+        subject.name: counted_from + extra_s.get(subject.name, 0.0) + subject.budget_s
+        for subject in subjects_of(drill.site.inventory)
+    }
+
+
+def collect_evidence(drill: DrillContext) -> DrillEvidence:
+    """Wait for the site to settle, save its facts, and return all that the drill has recorded."""
+    records = drill.hosts.records
+    inventory = with_floating_addresses(drill.site.inventory, drill.hosts.clusters)
+    compared_hosts = frozenset(name for name, record in records.items() if record.after)
+    settling = SettleWaiter(
+        replace(drill.site, inventory=inventory),
+        drill.before,
+        wait_reporter(drill.clock, drill.log.note),
+        compared_guests(records),
+        compared_hosts,
+        POLLERS if drill.ending.awaits_recovery else (),
+    )
+    after = settling.run()
+    drill.snapshot_after = settling.snapshot
+    if drill.ending.awaits_recovery:
+        states = {name: record.after for name, record in records.items()}
+        after = with_undeclared_containers(inventory, after, states)
+        after = with_test_leases(drill.site, drill.log, after)
+    drill.log.save_facts("facts-after.json", after)
+    return DrillEvidence(
+        inventory=inventory,
+        fault=drill.plan.fault,
+        target=drill.plan.target,
+        blast_radius=drill.blast_radius,
+        before=drill.before,
+        probe_series=drill.probes.series,
+        after=after,
+        began_at=drill.began_at,
+        recovery_wait_ended_at=drill.recovery_ended_at,
+        min_healthy_s=inventory.hold,
+        fault_duration_s=drill.downtime_s,
+        extra_downtime_s=drill.plan.extra_downtime_s,
+        rebooted_by_follow_ups=drill.follow_ups.rebooted_nodes,
+        ran_on_twins=drill.site.twin,
+        compared_guests=compared_guests(records),
+        migrated_guests=migrated_guests(records),
+        compared_hosts=compared_hosts,
+    )
