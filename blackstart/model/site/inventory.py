@@ -691,7 +691,7 @@ class Inventory(InventorySection):
     """The hold time: how long everything must answer without interruption to count as recovered."""
     settle: Annotated[float, duration_range_validator("0s", "1h")] = 30.0
     """How long after a recovery the site may take to return to its earlier state, for example while
-    DNS caches expire."""
+    DNS caches expire. In a drill, its facts, names and DHCP offers share one such period."""
     real: tuple[str, ...] = ()
     """The systems of the site that are real rather than emulated, as text for reports."""
     stand_ins: tuple[str, ...] = ()
