@@ -14,9 +14,9 @@ import pytest
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
 from blackstart.drills.engine.measurements.silences import AlertSilencer, end_silences
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.time import SystemClock, every
-from blackstart.observe.monitors.alerting import OutageScope
 from blackstart.observe.monitors.compare import OutageTimes
 from blackstart.observe.monitors.reader import MonitorReader
 from tests.programs import needs, tree_of
@@ -129,8 +129,14 @@ def test_outage_is_alerted_and_its_lasting_damage_is_found(tmp_path, monkeypatch
             return {own.name: own.suppressed_by for own in reader.read([router])[0].routings}
 
         until(is_ready)
-        drill = SimpleNamespace(site=site, log=log, hosts=SimpleNamespace(baselines={}, records={}))
-        monitors = DrillMonitoringReader(drill, reader, OutageScope(["app"], ["app"]), None)
+        site.monitors, site.twin = reader, False
+        plan = FaultPlan(
+            "reboot", "app", FaultReversibility.SELF_HEALING, (), (), nodes_down=("app",)
+        )
+        drill = SimpleNamespace(site=site, log=log, plan=plan, plans=[plan], before=None)
+        drill.hosts = SimpleNamespace(baselines={}, records={})
+        monitors = DrillMonitoringReader(drill, service_outages=None)
+        monitors.on_approved()
         monitors.start()
         wiki.is_up, wiki.broke_at = False, time.time()
         until(lambda: "HostDown" in routings())

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from math import inf
 
@@ -23,7 +23,7 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
 from blackstart.observe.monitors.baseline import MonitoringBaseline, take_baseline
 from blackstart.observe.monitors.compare import HostRegression, OutageTimes
-from blackstart.observe.monitors.model import MonitorSnapshot
+from blackstart.observe.monitors.model import MonitoringServer, MonitorSnapshot
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.observe.monitors.waiting import wait_for_monitors
 
@@ -31,16 +31,10 @@ POLL_S = 5.0
 SILENCE_MARGIN_S = 300.0
 
 
-def monitors_of(
-    drill: DrillContext, service_outages: ServiceOutageRecorder
-) -> DrillMonitoringReader | None:
-    """Return the measurement of a drill's monitors; ``None`` if the site has none to read."""
-    site = drill.site
-    reader: MonitorReader | None = site.monitors
-    if reader is None or site.twin or kind_of(drill.plan.fault).beside:
-        return None
-    if not (servers := reader.servers()) and not site.inventory.monitors.silence:
-        return None
+def _outage_scope(
+    drill: DrillContext, reader: MonitorReader, servers: Sequence[MonitoringServer]
+) -> OutageScope:
+    """Return the machines, services and monitors that a drill's faults take down."""
     machines = {*reader.inventory.nodes, *reader.inventory.guests}
     affected: dict[str, None] = {}
     down: dict[str, None] = {}
@@ -57,37 +51,39 @@ def monitors_of(
         if server.machine in down or (server.machine, server.unit) in stopped
     ]
     services = sorted(key for _, key in stopped)
-    scope = OutageScope([*affected] or [drill.plan.target], [*down], services, servers=lost)
-    return DrillMonitoringReader(drill, reader, scope, service_outages)
+    return OutageScope([*affected] or [drill.plan.target], [*down], services, servers=lost)
 
 
+@dataclass
 class DrillMonitoringReader(Measurement):
-    """Reads the monitors before, during and after one fault."""
+    """Reads the monitors before, during and after one fault, if the site has any."""
 
     judged_endings = (FaultEnding.COMPLETED, FaultEnding.ABORTED)
 
-    def __init__(
-        self,
-        drill: DrillContext,
-        reader: MonitorReader,
-        scope: OutageScope,
-        service_outages: ServiceOutageRecorder,
-    ) -> None:
-        super().__init__(drill)
-        self._reader = reader
-        self._scope = scope
-        self._service_outages = service_outages
-        self._servers = reader.servers()
-        self._baseline: MonitoringBaseline | None = None
-        self._reads: list[MonitorSnapshot] = []
-        self._polling = ExitStack()
-        self._silences = AlertSilencer(reader, drill.log)
-        self.results = MonitoringComparison()
+    service_outages: ServiceOutageRecorder
+    results: MonitoringComparison = field(default_factory=MonitoringComparison)
+    _is_active: bool = False
+    _reader: MonitorReader = field(init=False)
+    _scope: OutageScope = field(init=False)
+    _silences: AlertSilencer = field(init=False)
+    _servers: list[MonitoringServer] = field(default_factory=list)
+    _baseline: MonitoringBaseline | None = None
+    _reads: list[MonitorSnapshot] = field(default_factory=list)
+    _polling: ExitStack = field(default_factory=ExitStack)
 
     def on_approved(self) -> None:
-        """Say who may be notified, and which monitors go down."""
-        for text in self._notices():
-            self.log.notice(text)
+        """Find the monitors, and say who may be notified and which monitors go down."""
+        site = self.site
+        if site.monitors is None or site.twin or kind_of(self.drill.plan.fault).beside:
+            return
+        self._reader = site.monitors
+        self._servers = self._reader.servers()
+        self._is_active = bool(self._servers or site.inventory.monitors.silence)
+        if self._is_active:
+            self._silences = AlertSilencer(self._reader, self.log)
+            self._scope = _outage_scope(self.drill, self._reader, self._servers)
+            for text in self._notices():
+                self.log.notice(text)
 
     def _notices(self) -> Iterator[str]:
         notifying = self._servers
@@ -105,17 +101,17 @@ class DrillMonitoringReader(Measurement):
 
     def start(self) -> None:
         """Take the baseline, create any silence, and begin to poll. Raises ``Refusal``."""
+        if not self._is_active:
+            return
         drill = self.drill
         reader = self._reader
         affected = self._scope.affected
         reader.states = drill.hosts.baselines
         self._reads = reader.read(self._servers)
         if self.site.inventory.monitors.silence:
-            held_s = (
-                max(drill.min_duration_s, drill.block_duration.certain_s)
-                + drill.plan.planned_downtime_s
-            )
-            ends_at = self.site.clock.wall() + held_s + drill.options.budget_s + SILENCE_MARGIN_S
+            held_s = max(drill.min_duration_s, drill.block_duration.certain_s)
+            longest_s = held_s + drill.plan.planned_downtime_s + drill.options.budget_s
+            ends_at = self.site.clock.wall() + longest_s + SILENCE_MARGIN_S
             self._silences.create(self._reads, affected, ends_at)
         self._baseline = take_baseline(
             self._reads, affected, reader.inventory, reader.machine_states, reader.confirmed
@@ -142,16 +138,18 @@ class DrillMonitoringReader(Measurement):
 
     def on_recovery_end(self) -> None:
         """End the silences at once if the site has not recovered, so that the owner is alerted."""
-        if self.drill.unrecovered or not self.drill.ending.awaits_recovery:
+        if self._is_active and (self.drill.unrecovered or not self.drill.ending.awaits_recovery):
             self._silences.end()
 
     def wait(self, recovery: Recovery) -> None:
         """Wait for the monitors to agree, and set ``results``. Raises ``DrillAborted``."""
+        if not self._is_active:
+            return
         drill = self.drill
         deadlines = recovery.machine_deadlines
         affected = (deadlines[name] for name in self._scope.affected if name in deadlines)
         probes_back_at = drill.recovery_ended_at - self.site.inventory.hold
-        services_back_at = drill.began_at + self._service_outages.last_return_s
+        services_back_at = drill.began_at + self.service_outages.last_return_s
         to_wall = drill.began_wall - drill.began_at
         outage = OutageTimes(
             began_at=drill.began_wall,
@@ -231,6 +229,8 @@ class DrillMonitoringReader(Measurement):
 
     def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
         """Judge each machine. If the drill was aborted and has failed, only report the alerting."""
+        if not self._is_active:
+            return
         if self.drill.ending is FaultEnding.COMPLETED:
             yield from self._judge_machines()
         elif any(judgement.verdict is Verdict.FAIL for judgement in self.log.verdicts):
@@ -257,4 +257,5 @@ class DrillMonitoringReader(Measurement):
     def close(self) -> None:
         """Stop polling, and end the silences."""
         self._polling.close()
-        self._silences.end()
+        if self._is_active:
+            self._silences.end()

@@ -10,7 +10,7 @@ from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporte
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
-from blackstart.drills.engine.measurements.monitors import monitors_of
+from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
@@ -23,12 +23,12 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     pods = PodOutageTimer(drill)
     resolvers = DnsOutageTimer(drill)
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
-    measurements = [
+    return [
         ConsoleRecorder(drill),
         DhcpServerReporter(drill),
         DhcpLeaseObserver(drill),
         service_outages,
-        monitors_of(drill, service_outages),
+        DrillMonitoringReader(drill, service_outages),
         DrillTestSuiteRunner(drill),
         AutomountProbeSuspender(drill),  # after the suites, which may trigger a mount
         FailoverObserver(drill),
@@ -37,4 +37,3 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         resolvers,
         DrillWorkloads(drill),
     ]
-    return [measurement for measurement in measurements if measurement is not None]
