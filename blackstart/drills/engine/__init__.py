@@ -409,7 +409,6 @@ class Drill:
             self.site = with_present_placement(self.site)
             site = with_progress_marks(self.site, drill_clock)
             self._started = True
-            forecaster = None if site.twin else self._forecaster  # twins say nothing about timing
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
             drill = DrillContext(
                 site,
@@ -421,9 +420,10 @@ class Drill:
                 holds,
                 [*self._workloads.values()],
                 self._suites,
+                None if site.twin else self._forecaster,  # twins say nothing about timing
             )
             check_baselines = partial(self._require_targets, block, self._foreseen, faults[0])
-            preflight = DrillPreflight(drill, forecaster, self._last_reads.take(), check_baselines)
+            preflight = DrillPreflight(drill, self._last_reads.take(), check_baselines)
             if self.options.plan_only:
                 preflight.plan()
                 self._before = drill.before
@@ -434,7 +434,7 @@ class Drill:
                 return
             preflight.admit()
             self._before = drill.before
-            self._executor = DrillExecutor(drill, preflight.measurements, forecaster)
+            self._executor = DrillExecutor(drill, preflight.measurements)
             self._runner = site.runner
             stack.callback(self._executor.ensure_reverted)
             yield from self._executor.run(self.blocks, block, self._invariants)

@@ -9,6 +9,7 @@ from functools import cached_property
 
 from blackstart.drills.engine.clock import DrillAborted, InterruptibleClock
 from blackstart.drills.engine.follow_ups import FollowUpFaultInjector
+from blackstart.drills.engine.forecasting import RecoveryForecaster
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
@@ -60,6 +61,7 @@ class DrillContext:
     block_duration: FaultBlockDuration
     workloads: Sequence[Workload] = ()
     suites: Sequence[PytestSuite] = ()
+    forecaster: RecoveryForecaster | None = None
 
     plans: Sequence[FaultPlan] = ()
     before: SiteFacts = field(init=False)

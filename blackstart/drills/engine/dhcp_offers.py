@@ -39,12 +39,9 @@ class DhcpOfferPoller:
             for server in self._pending_servers:
                 self._tested[server] = tester.retest(earlier[server], self._tested[server])
         after = after.model_copy(update={"dhcp_offer_details": dict(self._tested)})
+        changes = changes_by_server(self.site.inventory, self.before, after)
         self._pending_servers = [
-            server
-            for server, changes in changes_by_server(
-                self.site.inventory, self.before, after
-            ).items()
-            if any(change.is_same_value for change in changes)
+            server for server in changes if any(change.is_same_value for change in changes[server])
         ]
         self.is_pending = bool(self._pending_servers)
         return after

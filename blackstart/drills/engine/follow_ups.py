@@ -23,7 +23,7 @@ from blackstart.drills.faults.base import (
     SelfHealingFault,
 )
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drivers.base import Clock, ProbeRunnerProtocol, SiteDrivers
+from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.faults.table import kind_of
@@ -215,25 +215,12 @@ class RequiredServiceWaiter:
 
     def _has_recovered(self, name: str) -> bool:
         if name not in self._known:
-            budgets = {
-                subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)
-            }
-            self._known[name] = wait_until_steady(self.site.clock, self.probes, name, budgets[name])
+            self._known[name] = name in self.probes.subjects() and self._wait_until_steady(name)
         return self._known[name]
 
+    def _wait_until_steady(self, name: str) -> bool:
+        def poll_is_steady() -> bool | None:
+            return (self.probes.held(name) or 0.0) >= STEADY_S or None
 
-def wait_until_steady(
-    clock: Clock, probes: ProbeRunnerProtocol, name: str, timeout_s: float
-) -> bool:
-    """Wait up to ``timeout_s`` seconds for the target ``name`` to respond for 3 s in a row.
-
-    Returns whether it did; ``False`` if no probe watches it.
-    """
-    if name not in probes.subjects():
-        return False
-
-    def poll_is_steady() -> bool | None:
-        held = probes.held(name)
-        return True if held is not None and held >= STEADY_S else None
-
-    return wait_for(clock, poll_is_steady, bound_s=timeout_s) is not None
+        budgets = {subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)}
+        return wait_for(self.site.clock, poll_is_steady, bound_s=budgets[name]) is not None

@@ -11,12 +11,6 @@ from typing import Any
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.context import DrillComponent
-from blackstart.drills.engine.forecasting import (
-    RecoveryForecaster,
-    begin_forecast,
-    describe_drill_for_forecast,
-    record_forecast,
-)
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
 from blackstart.drills.engine.last_reads import (
     CachedFactsSource,
@@ -162,7 +156,6 @@ def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[s
 class DrillPreflight(DrillComponent):
     """Decides whether a drill may start, and records the site's state before the fault."""
 
-    forecaster: RecoveryForecaster | None = None
     previous: PreviousDrillFactsCache = field(default_factory=PreviousDrillFactsCache)
     check_baselines: Callable[[Mapping[str, HostStatesAroundFault]], None] = lambda _: None
     measurements: list[Measurement] = field(default_factory=list)
@@ -171,8 +164,6 @@ class DrillPreflight(DrillComponent):
         """Plan the faults and run the guards, for ``--plan``. Raises ``Refusal``."""
         with self._journalling_refusal():
             self._plan_and_run_guards()
-            end_forecast = self._begin_forecast()
-            end_forecast()
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
 
     def admit(self) -> None:
@@ -251,7 +242,6 @@ class DrillPreflight(DrillComponent):
     def _start_observing(self) -> None:
         """Read the hosts' baselines, and start the probes and the measurements."""
         drill = self.drill
-        end_forecast = self._begin_forecast()
         drill.probes.start_if_only_pings()
         for measurement in self.measurements:
             measurement.before_baselines()
@@ -271,20 +261,10 @@ class DrillPreflight(DrillComponent):
                 for measurement in self.measurements:
                     measurement.require_steady_state()
                 self.wait_for_steady_baseline(drill.probes.session)
-            end_forecast()
             for measurement in self.measurements:
                 measurement.start()
             drill.lease.confirm()
             drill.clock.raise_if_aborted()
-
-    def _begin_forecast(self) -> Callable[[], None]:
-        """Start the forecast, and return a function that finishes it and writes it down."""
-        if self.forecaster is None:
-            return lambda: None
-        drill = self.drill
-        operation = describe_drill_for_forecast(drill.options, drill.faults, drill.plan)
-        finish = begin_forecast(self.forecaster, drill.options, operation, drill.before)
-        return lambda: record_forecast(self.log, finish)
 
     def _warn_of_blockers(self) -> None:
         """Show the open blockers, and ask before the guards run, so that their facts are fresh."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 
 from blackstart.drills.engine.block_tracking import FaultContextState, FaultContextTracker
 from blackstart.drills.engine.clock import (
@@ -21,7 +22,6 @@ from blackstart.drills.engine.context import DrillComponent, DrillContext, Fault
 from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.fault_proofs import FaultProofRecorder
-from blackstart.drills.engine.forecasting import RecoveryForecaster, score_forecast
 from blackstart.drills.engine.judging import (
     find_ending,
     judge_drill,
@@ -63,15 +63,9 @@ NOTE = "scenario.note"
 class DrillExecutor(DrillComponent):
     """Executes one admitted drill, from recording its undo to the final journal entry."""
 
-    def __init__(
-        self,
-        drill: DrillContext,
-        measurements: list[Measurement],
-        forecaster: RecoveryForecaster | None,
-    ) -> None:
+    def __init__(self, drill: DrillContext, measurements: list[Measurement]) -> None:
         super().__init__(drill)
         self._measurements = measurements
-        self._forecaster = forecaster
         self._clock = drill.clock
         self._proofs = FaultProofRecorder(drill)
         self._limit = FaultDurationLimit(drill.site, drill.plan, drill.clock.inner)
@@ -130,12 +124,9 @@ class DrillExecutor(DrillComponent):
             require_still_running(self.site, drill.plan)
             conditions = self._abort_conditions()
             if drill.plan.deadman is not None:
-                conditions.append(self._arm_deadman(drill.plan, self._fault_context))
+                conditions.append(arm_deadman(drill, drill.plan, self._fault_context))
             self._fault_context.enter_context(self._clock.watching_abort_conditions(*conditions))
             self._clock.raise_if_aborted()
-
-    def _arm_deadman(self, plan: FaultPlan, stack: ExitStack) -> Condition:
-        return arm_deadman(self.site, self._clock, self.log, plan, stack)
 
     def _abort_conditions(self) -> list[Condition]:
         """Return the conditions that every sleep checks until the revert."""
@@ -185,7 +176,8 @@ class DrillExecutor(DrillComponent):
                 active_at = self._clock.monotonic()
                 # A server that is yet to restart would answer from its old state.
                 if self._proofs.wait_until_healed():
-                    drill.follow_ups.inject(drill.probes.session, active_at, self._arm_deadman)
+                    arm = partial(arm_deadman, drill)
+                    drill.follow_ups.inject(drill.probes.session, active_at, arm)
 
     # -- hold: the scenario's block runs --------------------------------------------
 
@@ -384,8 +376,6 @@ class DrillExecutor(DrillComponent):
                     for measurement in self._measurements:
                         measurement.wait(recovery)
             judge_drill(drill, self._measurements, invariants, collect_evidence(drill))
-        if drill.ending is FaultEnding.COMPLETED and self._forecaster is not None:
-            score_forecast(self._forecaster, self.log)
 
     @contextmanager
     def _aborting_if_halted(self) -> Iterator[None]:

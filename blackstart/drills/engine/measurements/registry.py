@@ -8,6 +8,7 @@ from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporter
 from blackstart.drills.engine.measurements.failover import FailoverObserver
+from blackstart.drills.engine.measurements.forecast import ForecastRecorder
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
@@ -36,4 +37,5 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         pods,
         resolvers,
         DrillWorkloads(drill),
+        ForecastRecorder(drill),  # last, to score the samples without those of the workloads
     ]
