@@ -15,7 +15,7 @@ from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSit
 from tests.support.drills.fault_families import fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness, promises
 from tests.support.drills.kill_points import AGAIN, Kill, Reaper, Swept, fingerprint
-from tests.support.drills.world_state import differences_from_initial_state
+from tests.support.drills.world_state import differences_from_initial_state, drill_leftovers
 
 HEALS_IN_S = 10.0
 """Seconds after the lease in which a dead-man must have undone the fault."""
@@ -62,7 +62,7 @@ def heals_without_harness(world: SimulatedSiteState, family: str) -> None:
     waiting = {
         f"{it.host}: dead-man {name}" for name, it in world.deadmen.items() if not it.ticking
     }
-    left = set(world.drill_leftovers()) - waiting  # half armed: nothing was broken yet
+    left = set(drill_leftovers(world)) - waiting  # half armed: nothing was broken yet
     assert not left, f"left without the harness: {left}"
     world.clock.pass_without_harness(OFF_S.get(family, 0.0) + BOOTS_IN_S)
     ails = [
@@ -110,7 +110,7 @@ def killed_while_recovering(kill: Kill, family: str, admitted: set[str]) -> Swep
 
     def act(root: Path, world: SimulatedSiteState, site: SiteDrivers) -> None:
         assert all(item.proof.holds for item in Harness(root, world, site).recover())
-        assert not world.drill_leftovers(), f"left to the dead-man: {world.drill_leftovers()}"
+        assert not drill_leftovers(world), f"left to the dead-man: {drill_leftovers(world)}"
 
     found = Reaper(kill.world, kill.root, aftermath, torn=TORN).sweep(act)
     found.points = [f"recovering {point}" for point in found.points]

@@ -14,6 +14,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import drill_leftovers
 
 
 @cache
@@ -32,7 +33,7 @@ def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> Non
     world = SimulatedSiteState(incus_site())
     assert Harness(tmp_path, world).run(fault_of(family)) == "pass"
     assert world.bitten
-    assert world.drill_leftovers() == ()
+    assert drill_leftovers(world) == ()
 
 
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])

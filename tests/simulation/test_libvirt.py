@@ -19,6 +19,7 @@ from blackstart.practice.simulation.snapshot import snapshot
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import drill_leftovers
 from tests.support.sites.simulated import site_of
 
 FAMILIES = ("reboot", "power-cut", "cold-start", "guest-stop", "guest-wipe", "guest-reboot")
@@ -39,7 +40,7 @@ def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family
         world = SimulatedSiteState(site)
         harness = Harness(tmp_path / name, world)
         verdicts[name] = harness.run(fault_of(family))
-        assert world.drill_leftovers() == ()
+        assert drill_leftovers(world) == ()
         assert world.bitten
     assert verdicts["kvm"] == verdicts["pve"]
 

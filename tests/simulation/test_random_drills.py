@@ -21,7 +21,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.kill_points import scratch
-from tests.support.drills.world_state import differences_from_initial_state
+from tests.support.drills.world_state import differences_from_initial_state, drill_leftovers
 
 from .random_worlds import TARGETS, Drawn, draw
 
@@ -85,7 +85,7 @@ def no_false_pass(world: SimulatedSiteState, drawn: Drawn, harness: Harness) -> 
 def no_loose_end(world: SimulatedSiteState, harness: Harness) -> None:
     """Nothing is left, or it is in a journal, and ``recover`` closes it or says that it cannot."""
     if not harness.open():
-        assert not world.drill_leftovers(), f"left, and nothing is open: {world.drill_leftovers()}"
+        assert not drill_leftovers(world), f"left, and nothing is open: {drill_leftovers(world)}"
         return
     reported = [item for item in harness.recover() if not item.proof.holds]
     assert bool(harness.open()) == bool(reported)
@@ -98,7 +98,7 @@ def no_loose_end(world: SimulatedSiteState, harness: Harness) -> None:
     left = [item for item in harness.recover() if not item.proof.holds]
     assert bool(harness.open()) == bool(left)
     if not left:
-        assert not world.drill_leftovers(), f"recovered, and left: {world.drill_leftovers()}"
+        assert not drill_leftovers(world), f"recovered, and left: {drill_leftovers(world)}"
     for item in left:  # what is still open must really be beyond recover's reach
         beyond = [
             it for it in differences_from_initial_state(world) if "address" in it or "is down" in it

@@ -22,7 +22,7 @@ from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
 from tests.support.drills.harness import Harness
-from tests.support.drills.world_state import differences_from_initial_state
+from tests.support.drills.world_state import differences_from_initial_state, drill_leftovers
 
 LOST = runpy.run_path(str(SCENARIOS / "test_node_lost.py"))
 
@@ -39,7 +39,7 @@ def rehearsed(
     scenario = SCENARIO["test_restore"] if turn.lost is None else LOST["test_node_lost"]
     with suppress(DrillFailed, DrillUnproven):
         scenario(harness.drill(budget_s=900.0), turn)
-    assert not harness.world.drill_leftovers()
+    assert not drill_leftovers(harness.world)
     assert not differences_from_initial_state(harness.world)
     assert not harness.open()
     said = {

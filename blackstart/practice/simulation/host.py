@@ -152,14 +152,3 @@ class SimulatedHost:
     def failed_units(self) -> tuple[str, ...]:
         """The units that should be active but are not, as in ``systemctl --failed``."""
         return tuple(name for name, unit in self.units.items() if not unit.active)
-
-    @property
-    def fault_leftovers(self) -> tuple[str, ...]:
-        """Descriptions of everything that faults have left on this host."""
-        return (
-            *(f"{change.kind} without its {undo.kind}" for undo, change in self.pending.items()),
-            *(f"own fault {name}" for name in self.own_faults),
-            *(f"directory {path}" for path in self.restored),
-            *self.others,
-            *self.in_memory,
-        )

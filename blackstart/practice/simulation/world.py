@@ -269,13 +269,6 @@ class SimulatedSiteState:
         """Return whether a node, or a guest's node, has been rebooted."""
         return self.nodes[name if name in self.nodes else self.guests[name].node].boot > 1
 
-    def drill_leftovers(self) -> tuple[str, ...]:
-        """List the changes and dead-man timers that drills have left on any host."""
-        found = [
-            f"{name}: {it}" for name, host in self.hosts.items() for it in host.fault_leftovers
-        ]
-        return (*found, *(f"{armed.host}: dead-man {it}" for it, armed in self.deadmen.items()))
-
     # -- what blackstart can observe --------------------------------------------------
 
     def answers_ping(self, name: str) -> bool:

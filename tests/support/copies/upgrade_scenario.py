@@ -32,6 +32,7 @@ from blackstart.reports.drill.directory import read_directory
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import drill_leftovers
 from tests.support.paths import ROOT
 
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_upgrade.py"))
@@ -177,7 +178,7 @@ def tried(
             return without_a_drill(harness.site, turn)
         with suppress(DrillFailed, DrillUnproven):
             SCENARIO["test_upgrade"](harness.drill(), turn)
-        assert not harness.world.drill_leftovers()
+        assert not drill_leftovers(harness.world)
         assert not harness.open()
         ended = upgrade_outcomes(upgrades, [read_directory(harness.drills / "one")])
         assert harness.verdict() == ended["box"].verdict

@@ -28,4 +28,26 @@ def differences_from_initial_state(world):
         differences.append(f"the UPS is {world.outage.course.phase}")
     if world.sentinel_content != INTACT:
         differences.append("the sentinel has changed")
-    return (*differences, *world.drill_leftovers())
+    return (*differences, *drill_leftovers(world))
+
+
+def drill_leftovers(world):
+    """List the changes and dead-man timers that drills have left on any host."""
+    changes = [
+        f"{name}: {leftover}"
+        for name, host in world.hosts.items()
+        for leftover in _fault_leftovers(host)
+    ]
+    timers = [f"{timer.host}: dead-man {timer_id}" for timer_id, timer in world.deadmen.items()]
+    return (*changes, *timers)
+
+
+def _fault_leftovers(host):
+    """Describe everything that faults have left on a host."""
+    return (
+        *(f"{change.kind} without its {undo.kind}" for undo, change in host.pending.items()),
+        *(f"own fault {name}" for name in host.own_faults),
+        *(f"directory {path}" for path in host.restored),
+        *host.others,
+        *host.in_memory,
+    )

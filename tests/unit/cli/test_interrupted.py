@@ -26,7 +26,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
-from tests.support.drills.world_state import differences_from_initial_state
+from tests.support.drills.world_state import differences_from_initial_state, drill_leftovers
 
 
 @pytest.fixture
@@ -210,8 +210,8 @@ def loose_ends(harness: Harness) -> Iterator[str]:
         elif ended[-1].data["verdict"] == "pass":
             yield "it passed"
     world.clock.pass_without_harness(90.0)
-    if world.drill_leftovers():
-        yield f"left behind: {world.drill_leftovers()}"
+    if drill_leftovers(world):
+        yield f"left behind: {drill_leftovers(world)}"
     harness.recover()
     world.clock.pass_without_harness(60.0)
     if harness.open() or differences_from_initial_state(world):

@@ -15,6 +15,7 @@ from blackstart.practice.simulation.world import (
 )
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
+from tests.support.drills.world_state import drill_leftovers
 
 
 class Answering:
@@ -134,7 +135,7 @@ def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_pa
     assert (harm.data["name"], harm.data["verdict"]) == ("never-down", "fail")
     assert "down at once for 6.0s; at most 3.0s is allowed" in harm.data["reason"]
     assert not harness.open()
-    assert not world.drill_leftovers()
+    assert not drill_leftovers(world)
 
 
 def test_drill_continues_when_only_one_of_two_redundant_dns_servers_is_down(tmp_path: Path) -> None:
@@ -155,4 +156,4 @@ def test_revert_runs_to_completion_even_when_the_drill_abort_condition_triggers(
     harness = Harness(tmp_path, SimulatedSiteState(shared_site(), lies))
     harness.run(fault_of("nas-block"), hold_s=10.0)
     assert harness.journal().of("fault.closed")
-    assert not harness.world.drill_leftovers()
+    assert not drill_leftovers(harness.world)

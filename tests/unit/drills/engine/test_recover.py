@@ -22,6 +22,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.open_faults import broken
+from tests.support.drills.world_state import drill_leftovers
 
 
 @pytest.fixture
@@ -43,7 +44,7 @@ def test_recover_command_reverts_all_active_faults_newest_first(harness: Harness
     assert [item.fault.plan.fault for item in done] == ["guest-stop", "memory", "nas-block"]
     assert all(item.proof.holds for item in done)
     assert not harness.open()
-    assert not harness.world.drill_leftovers()
+    assert not drill_leftovers(harness.world)
     assert harness.recover() == ()
 
 

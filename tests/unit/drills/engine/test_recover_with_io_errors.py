@@ -20,6 +20,7 @@ from blackstart.ui.output import BackgroundPrinter
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.open_faults import broken
+from tests.support.drills.world_state import drill_leftovers
 from tests.support.paths import ROOT
 
 NO_SPACE = OSError(errno.ENOSPC, "No space left on device")
@@ -38,7 +39,7 @@ def harness(tmp_path: Path) -> Harness:
 def roll_back(harness: Harness) -> FaultRevertResult:
     (done,) = harness.recover()
     assert done.proof.holds, done.proof.detail
-    assert not harness.world.drill_leftovers()
+    assert not drill_leftovers(harness.world)
     return done
 
 
