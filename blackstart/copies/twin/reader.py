@@ -89,7 +89,6 @@ class RemoteDiskReader:
         self._error: Unproven | None = None
         self._closed = threading.Event()
         self._attempt = 0
-        self.reconnects = 0
         threading.Thread(target=self._run, name="twin-reader", daemon=True).start()
 
     def read(self, disk: int, offset: int, length: int) -> Future[bytes]:
@@ -138,7 +137,6 @@ class RemoteDiskReader:
                     return self._fail(Unproven(f"could not read the host's disks: {error}"))
                 self._closed.wait(RECONNECT_DELAYS_S[self._attempt])
                 self._attempt += 1
-                self.reconnects += 1
         return None
 
     def _serve(self, stream: CommandStream) -> None:

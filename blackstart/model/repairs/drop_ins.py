@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.files import create_file_commands, unique_name
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.repairs.units import is_needed_for_login, is_ordinary, restart_units
@@ -105,11 +104,6 @@ def start_after(unit: str, *providers: str, predecessors: Collection[str] | None
         f"give {unit} Wants= and After= for {', '.join(dict.fromkeys(providers))} in a drop-in, "
         "unless that creates an ordering cycle or delays your login"
     )
-
-
-def wait_for_mounts(unit: str, *points: str, predecessors: Collection[str] | None) -> Fix:
-    """Return the fix that orders a service after mounts. It still starts if a disk is absent."""
-    return start_after(unit, *map(mount_unit, points), predecessors=predecessors)
 
 
 def start_timer_at_boot(timer: str, interval: str) -> Fix:

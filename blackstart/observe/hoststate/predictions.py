@@ -220,9 +220,6 @@ CAUSES = (
 )
 # fmt: on
 
-DESCRIPTIVE_PARTS = frozenset({"files", "snaps", "edited", "edit_times", "cluster_view"})
-"""The parts that explain other losses, and report none of their own."""
-
 
 def checks_predicting(*parts: str) -> frozenset[str]:
     """Return the checks that predict a loss in these parts, or in any part if none is given."""

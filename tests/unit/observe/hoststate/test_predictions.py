@@ -5,10 +5,12 @@ from collections import Counter
 from pathlib import Path
 
 from blackstart.observe import hoststate
-from blackstart.observe.hoststate.predictions import CAUSES, DESCRIPTIVE_PARTS, checks_predicting
+from blackstart.observe.hoststate.predictions import CAUSES, checks_predicting
 from blackstart.observe.hoststate.subjects import SUBJECTS
 
 PACKAGE = Path(hoststate.__file__).parent
+DESCRIPTIVE_PARTS = frozenset({"files", "snaps", "edited", "edit_times", "cluster_view"})
+"""The parts that explain other losses, and report none of their own."""
 CHECKS = PACKAGE.parents[1] / "checks"
 REPORTING_CALLS = {
     *("add_loss", "add_missing", "add_restart_loop", "add_warning", "add_unless_maintained"),

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from blackstart.drivers.sections import ShellScriptFile
-from blackstart.model.repairs.drop_ins import retry_start, start_after, wait_for_mounts
+from blackstart.model.repairs.drop_ins import retry_start, start_after
 from blackstart.model.repairs.units import SETUP_COMMAND, is_ordinary, restart_units
 from blackstart.model.results.fixes import Fix, for_pasting, is_repair, label_of, labelled
 from blackstart.observe.hoststate.assessment import assess
@@ -159,9 +159,9 @@ def test_retry_keeps_the_fatal_exit_statuses_of_all_services_but_sshd(name):
 
 
 def test_docker_waits_for_a_mount_without_requiring_it_or_creating_a_cycle():
-    fix = wait_for_mounts("docker.service", "/srv", predecessors=())
+    fix = start_after("docker.service", "srv.mount", predecessors=())
     assert "'[Unit]' Wants=srv.mount After=srv.mount >" in fix
-    assert not wait_for_mounts(APP, "/srv", predecessors=[APP]).data.commands
+    assert not start_after(APP, "srv.mount", predecessors=[APP]).data.commands
 
 
 def test_compose_file_is_not_edited_even_if_a_stored_state_has_that_command():
