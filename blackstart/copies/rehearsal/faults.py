@@ -8,9 +8,7 @@ undo destroys only guests that carry the rehearsal's mark.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.steps import (
@@ -95,10 +93,6 @@ class RestoreRehearsalFault(HostFault):
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return nothing, because a rehearsal must not affect the running site."""
         return ()
-
-    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
-        """Return no prior state, because each copy is identified by its own mark."""
-        return {}
 
     def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Restore all copies in parallel, wait for the restores, and start the copies in order.

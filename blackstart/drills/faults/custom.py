@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Literal
 
 from pydantic import ValidationError
 
@@ -41,10 +41,6 @@ class CustomFault(HostFault):
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
         return (self.target,)
-
-    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
-        """Record nothing; the user's ``active_if`` test needs no earlier state."""
-        return {}
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the user's ``active_if`` command exits with 0 within 60 s."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 import shlex
-from abc import abstractmethod
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
@@ -97,10 +96,6 @@ class NasFault(HostFault):
 
     target: str
     expected_states: frozenset[MountState] = field(init=False)
-
-    @abstractmethod
-    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
-        """Return the changes that inject the fault. Raises ``DriverError``."""
 
     def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         """Return the declared mounts that the fault affects. Raises ``Rejected`` without one."""
