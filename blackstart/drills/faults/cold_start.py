@@ -19,7 +19,7 @@ from blackstart.drills.faults.base import (
     FaultPlan,
     FaultReversibility,
 )
-from blackstart.drills.faults.boot_state import BITE_WINDOW_S, BootStatus, read_boot
+from blackstart.drills.faults.boot_state import BITE_WINDOW_S, BootStatus, read_boot, try_read_boot
 from blackstart.drills.faults.moved_nodes import describe_moved_nodes, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
@@ -82,10 +82,8 @@ class PowerLossObserver:
         if self._is_off(host):
             return self._handle_still_off(host, passed)
         before = self.plan.state_before["boot_id"][host]
-        try:
-            seen = read_boot(self.site, host)
-        except DriverError:
-            self.site.runner.forget(host)
+        seen = try_read_boot(self.site, host)
+        if seen is None:
             return None
         if seen.boot_id != before:
             off = "seen off" if host in self._was_off else "not seen off"

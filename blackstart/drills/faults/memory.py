@@ -116,10 +116,8 @@ class _MemoryFault(HostFault):
             f"# {self.target} has {swap} MiB of free swap, which will also fill up and slow the "
             "host down"
         )
-        parameters = {**plan.parameters, "swap_mib": swap}
-        return replace(
-            plan, parameters=parameters, manual_undo_commands=(*plan.manual_undo_commands, note)
-        )
+        plan = plan.with_parameters({"swap_mib": swap})
+        return replace(plan, manual_undo_commands=(*plan.manual_undo_commands, note))
 
 
 @dataclass(frozen=True)

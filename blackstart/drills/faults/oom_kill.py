@@ -45,6 +45,7 @@ from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_act
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drills.faults.restore.steps import unwrap
+from blackstart.drills.faults.service_kill import check_time_allowed
 from blackstart.drills.faults.service_processes import (
     READ_TIMEOUT_S,
     ProcessEntry,
@@ -401,6 +402,5 @@ def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKillFault:
     """
     if not isinstance(service, ServiceTarget):
         raise scenario_error(f"oom_kill({service!r}): pass it the fixture target_unit_or_container")
-    if type(within_s) not in (int, float) or not within_s > 0:
-        raise scenario_error(f"within_s={within_s!r}: write a number of seconds, such as 60")
+    check_time_allowed(within_s)
     return OomKillFault(service, paced(within_s))

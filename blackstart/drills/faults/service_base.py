@@ -40,8 +40,5 @@ class SingleServiceFault(ServiceFault):
         plan = super().plan(site)
         stopped = (key.rpartition(" ")[2] for key in plan.stopped_services)
         cuts_network = names.matches(_NETWORK, (self.service.name, *stopped))
-        return replace(
-            plan,
-            parameters={**plan.parameters, SERVICE: self.service.as_parameter()},
-            needs_out_of_band=plan.needs_out_of_band or cuts_network,
-        )
+        plan = plan.with_parameters({SERVICE: self.service.as_parameter()})
+        return replace(plan, needs_out_of_band=plan.needs_out_of_band or cuts_network)

@@ -77,16 +77,12 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
         )
     if wanted := ", ".join(stopped_wants(services, requirements)):
         notices.append(f"systemd will also start these stopped units, which are wanted: {wanted}")
+    affected = sorted(service.key for service in requirements)
     return replace(
-        plan,
+        plan.with_parameters({AFFECTED: affected, NOTICES: notices}),
         blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *labels))),
         undo=undo,
         manual_undo_commands=tuple(_manual_commands(site, plan.target, undo)),
-        parameters={
-            **plan.parameters,
-            AFFECTED: sorted(service.key for service in requirements),
-            NOTICES: notices,
-        },
     )
 
 
