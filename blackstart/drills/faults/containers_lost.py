@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (
@@ -22,7 +21,12 @@ from blackstart.drills.faults.base import (
     manual_command,
     poll_until_proven,
 )
-from blackstart.drills.faults.guest_stop import REDEPLOY_S, GuestStopFault, wipe_command
+from blackstart.drills.faults.guest_stop import (
+    REDEPLOY_S,
+    GuestStopFault,
+    redeploy_steps,
+    wipe_command,
+)
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment, run_on_guest
@@ -110,7 +114,7 @@ class ContainerRemovalFault(UndoStepReverter):
 
         Raises ``Rejected`` if a container is left, or the dead-man timer has fired.
         """
-        for project in _projects_of(plan):
+        for project in redeploy_steps(plan):
             run_guarded(site, plan, wipe_command(project), "removing the containers")
         restarts = (RestartUnitStep(unit=unit).command() for unit in plan.parameters["restart"])
         run_guarded(site, plan, " && ".join(restarts), "restarting Docker")
@@ -133,7 +137,7 @@ class ContainerRemovalFault(UndoStepReverter):
 
     def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the host redeploys every project within 120 s, before the undo does."""
-        projects = dict(zip(plan.parameters["projects"], _projects_of(plan), strict=True))
+        projects = dict(zip(plan.parameters["projects"], redeploy_steps(plan), strict=True))
 
         def check_redeployed() -> FaultConfirmation:
             missing = [
@@ -170,10 +174,6 @@ class ContainerRemovalFault(UndoStepReverter):
 
 def _projects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
     return tuple(name for name, project in inventory.compose.items() if project.host == host)
-
-
-def _projects_of(plan: FaultPlan) -> Iterator[RedeployComposeProjectStep]:
-    return (action for action in plan.undo if isinstance(action, RedeployComposeProjectStep))
 
 
 def find_deployers(jobs: str, project: RedeployComposeProjectStep) -> list[str]:

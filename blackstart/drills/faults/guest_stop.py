@@ -23,7 +23,7 @@ from blackstart.drills.faults.running_guests import refuse_transient_guests, run
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import StopGuestStep
-from blackstart.model.faults.steps import FaultStep
+from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import COMPOSE, RedeployComposeProjectStep
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
@@ -113,7 +113,7 @@ class GuestStopFault(HostFault):
 
         Raises ``DriverError`` if a command fails or the timer has fired.
         """
-        for name, again in zip(self._projects, _redeploy_actions(plan), strict=True):
+        for name, again in zip(self._projects, redeploy_steps(plan), strict=True):
             if plan.deadman is None:
                 raise Rejected(
                     f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
@@ -145,20 +145,14 @@ class GuestStopFault(HostFault):
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start the guest, but leave redeploying its containers to the site."""
-        ours = [
-            action for action in plan.undo if not isinstance(action, RedeployComposeProjectStep)
-        ]
-        run_undo_actions(site, plan, ours)
+        run_undo_actions(site, plan, _start_steps(plan))
 
     def prove_reverted(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the guest runs within 60 s, and a wiped project again within 120 s."""
-        ours = tuple(
-            action for action in plan.undo if not isinstance(action, RedeployComposeProjectStep)
-        )
-        proof = UndoStepReverter.prove_reverted(self, site, replace(plan, undo=ours))
+        proof = UndoStepReverter.prove_reverted(self, site, replace(plan, undo=_start_steps(plan)))
         if not proof.holds:
             return proof
-        lost = _redeploy_actions(plan)
+        lost = redeploy_steps(plan)
         for name, action in zip(self._projects, lost, strict=True):
             if not self._wait_for_redeploy(site, plan, action):
                 by_person = manual_command(site.inventory, self.target, action.by_hand())
@@ -183,8 +177,13 @@ class GuestStopFault(HostFault):
         return poll_until_proven(site, check_containers_running, bound_s=REDEPLOY_S).holds
 
 
-def _redeploy_actions(plan: FaultPlan) -> tuple[RedeployComposeProjectStep, ...]:
-    return tuple(action for action in plan.undo if isinstance(action, RedeployComposeProjectStep))
+def redeploy_steps(plan: FaultPlan) -> tuple[RedeployComposeProjectStep, ...]:
+    """Return the steps of a plan's undo that redeploy a Compose project."""
+    return tuple(step for step in plan.undo if isinstance(step, RedeployComposeProjectStep))
+
+
+def _start_steps(plan: FaultPlan) -> tuple[UndoStep, ...]:
+    return tuple(step for step in plan.undo if not isinstance(step, RedeployComposeProjectStep))
 
 
 def wipe_command(again: RedeployComposeProjectStep) -> str:

@@ -13,7 +13,7 @@ from abc import abstractmethod
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from blackstart.drills.faults.base import (
     ONLY_BY_NAME,
@@ -57,12 +57,12 @@ from blackstart.drills.faults.oom_victims import (
 )
 from blackstart.drills.faults.planned_undo import run_undo_actions
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
-from blackstart.drills.faults.restore.steps import RestoreServiceStep, unwrap
+from blackstart.drills.faults.restore.steps import RestoreServiceStep, find_step, unwrap
 from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
 from blackstart.model.faults.parameters import Value, number
-from blackstart.model.faults.steps import FaultStep, UndoStep
+from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hosts.oom import killed_cgroup
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
@@ -72,7 +72,6 @@ from blackstart.model.site.hosting import has_guests
 from blackstart.model.values.text import join_first
 from blackstart.pace import paced
 
-U = TypeVar("U", bound=UndoStep)
 NAME = "memory"
 BITE_BASE_S = paced(240.0)
 UNREACHABLE_S = paced(90.0)
@@ -294,7 +293,7 @@ class ServiceOomFault(_FillUntilOomFault):
         victims: dict[str, OomKillRecord] = {}
         containers, units = (
             plan.state_before["containers"],
-            _undo_step(plan, StartKilledServicesStep).units,
+            find_step(plan.undo, StartKilledServicesStep).units,
         )
         for kill in kernel.kills:
             victim = victim_of(killed_cgroup(kill.line) or "", units, containers)
@@ -327,7 +326,7 @@ class ServiceOomFault(_FillUntilOomFault):
         The same applies to whatever crashed for lack of memory, or of a killed service.
         """
         host = self.target
-        start, restart = _undo_step(plan, StartKilledServicesStep), _all_restarts(plan)
+        start, restart = find_step(plan.undo, StartKilledServicesStep), _all_restarts(plan)
         starts = (RestoreServiceStep, StartKilledServicesStep, RestartKilledServicesStep)
         run_undo_actions(site, plan, (step for step in plan.undo if not isinstance(step, starts)))
         missing: list[UnrecoveredProcesses] = []
@@ -378,7 +377,7 @@ def _describe_untested(plan: FaultPlan, victims: Collection[str]) -> str:
     """Name the containers and services that the kernel spared, and how to test them."""
     running = (
         *plan.state_before["containers"].values(),
-        *_undo_step(plan, StartKilledServicesStep).units,
+        *find_step(plan.undo, StartKilledServicesStep).units,
     )
     spared = [name for name in running if name not in victims]
     if not spared:
@@ -387,10 +386,6 @@ def _describe_untested(plan: FaultPlan, victims: Collection[str]) -> str:
         f"; not tested: {join_first(spared, MAX_NAMES)}; to kill each in turn, add `units:` "
         "to the consent and select test_oom_kill"
     )
-
-
-def _undo_step(plan: FaultPlan, kind: type[U]) -> U:
-    return next(step for step in map(unwrap, plan.undo) if isinstance(step, kind))
 
 
 def _all_restarts(plan: FaultPlan) -> RestartKilledServicesStep:

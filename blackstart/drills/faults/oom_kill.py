@@ -44,7 +44,7 @@ from blackstart.drills.faults.oom_victims import RunningWorkloads, read_workload
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.restore.plan import with_side_effects
-from blackstart.drills.faults.restore.steps import unwrap
+from blackstart.drills.faults.restore.steps import find_step, unwrap
 from blackstart.drills.faults.service_kill import check_time_allowed
 from blackstart.drills.faults.service_processes import (
     READ_TIMEOUT_S,
@@ -300,12 +300,13 @@ class OomKillFault(UndoStepReverter):
             plan.state_before["victim"],
             plan.parameters["changes"][0]["pid"],
         )
+        restart = find_step(plan.undo, RestartKilledServicesStep)
         kills: dict[int, str] = {}
         with_group: set[int] = set()
 
         def check_killed() -> FaultConfirmation:
             output = site.runner.run(host, KILL_RECORDS, timeout_s=READ_TIMEOUT_S).stdout
-            _collect_kills(output, _restart_step(plan).newest, pid, kills, with_group)
+            _collect_kills(output, restart.newest, pid, kills, with_group)
             return FaultConfirmation(bool(kills), f"the kernel of {host} has recorded no OOM kill")
 
         proof = poll_until_proven(site, check_killed, bound_s=EFFECT_S, host=host)
@@ -326,7 +327,7 @@ class OomKillFault(UndoStepReverter):
 
     def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm that the process returns, in a running service, before the undo restarts it."""
-        host, restart = self.target, _restart_step(plan)
+        host, restart = self.target, find_step(plan.undo, RestartKilledServicesStep)
         dependents = [
             step.unit for step in map(unwrap, plan.undo) if isinstance(step, StartUnitStep)
         ]
@@ -386,12 +387,6 @@ def _collect_kills(
                 with_group.add(last)
         else:
             is_group_kill = "memory.oom.group" in record[2] and last == victim
-
-
-def _restart_step(plan: FaultPlan) -> RestartKilledServicesStep:
-    return next(
-        step for step in map(unwrap, plan.undo) if isinstance(step, RestartKilledServicesStep)
-    )
 
 
 def oom_kill(service: ServiceTarget, *, within_s: float = 120) -> OomKillFault:
