@@ -16,7 +16,7 @@ from blackstart.drills.faults.base import (
     manual_command,
     poll_until_proven,
 )
-from blackstart.drills.faults.on_host import HostFault
+from blackstart.drills.faults.on_host import HostFault, require_deadman
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
 from blackstart.drills.faults.redeploying import plan_redeployment
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
@@ -114,11 +114,7 @@ class GuestStopFault(HostFault):
         Raises ``DriverError`` if a command fails or the timer has fired.
         """
         for name, again in zip(self._projects, redeploy_steps(plan), strict=True):
-            if plan.deadman is None:
-                raise Rejected(
-                    f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
-                )
-            site.deadmen.renew(plan.deadman)
+            site.deadmen.renew(require_deadman(plan))
             result = site.runner.run(self.target, wipe_command(again), timeout_s=WIPE_TIMEOUT_S)
             if not result.ok:
                 said = mask_output(result.stderr).strip() or f"exit {result.exit_code}"

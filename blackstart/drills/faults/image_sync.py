@@ -26,6 +26,7 @@ from blackstart.drills.faults.memory_readings import (
     require_protected_sshd,
     start_actions_for_running_guests,
 )
+from blackstart.drills.faults.on_host import require_deadman
 from blackstart.drills.faults.oom_victims import read_workloads
 from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
@@ -124,11 +125,7 @@ class MaasImageSyncFault(UndoStepReverter):
 
         Raises ``DriverError`` if MAAS rejects the request or the timer has fired.
         """
-        if plan.deadman is None:
-            raise Rejected(
-                f"{self.name} on {self.target} was not injected: no dead-man timer is armed"
-            )
-        site.deadmen.renew(plan.deadman)
+        site.deadmen.renew(require_deadman(plan))
         _require_image_driver(site).start_import()
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:

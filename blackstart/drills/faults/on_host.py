@@ -21,13 +21,22 @@ from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import undo_of
-from blackstart.model.faults.deadman import FIRED, NOT_RENEWED
+from blackstart.model.faults.deadman import FIRED, NOT_RENEWED, DeadManTimer
 from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 
 CHANGE_TIMEOUT_S = paced(60.0)
 LOOK_TIMEOUT_S = paced(15.0)
+
+
+def require_deadman(plan: FaultPlan) -> DeadManTimer:
+    """Return the plan's dead-man timer. Raises ``Rejected`` if none is armed."""
+    if plan.deadman is None:
+        raise Rejected(
+            f"{plan.fault} on {plan.target} was not injected: no dead-man timer is armed"
+        )
+    return plan.deadman
 
 
 def run_guarded(
@@ -42,16 +51,13 @@ def run_guarded(
 
     Raises ``Rejected`` if the timer has fired, or the command, called ``what``, fails.
     """
-    if plan.deadman is None:
-        raise Rejected(
-            f"{plan.fault} on {plan.target} was not injected: no dead-man timer is armed"
-        )
-    host = plan.deadman.host
-    result = site.runner.run(host, plan.deadman.guarding(command), timeout_s=timeout_s)
+    deadman = require_deadman(plan)
+    host = deadman.host
+    result = site.runner.run(host, deadman.guarding(command), timeout_s=timeout_s)
     if result.exit_code == FIRED:
         raise Rejected(f"{host}: the dead-man timer has fired too early")
     if result.exit_code == NOT_RENEWED:
-        raise Rejected(plan.deadman.describe_unwritten_lease())
+        raise Rejected(deadman.describe_unwritten_lease())
     if not result.ok:
         reason = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
         raise Rejected(f"{host}: {what} failed: {reason}")
