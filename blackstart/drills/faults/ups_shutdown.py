@@ -155,9 +155,7 @@ class UpsShutdownFault:
             nonlocal logged_in_at
             with suppress(DriverError):  # also for a state between on and off
                 if site.power.state(node) == "off":
-                    return self._confirm_powered_off(
-                        site, clock.monotonic() - self._ordered_at, command
-                    )
+                    return self._confirm_powered_off(site, command)
             if clock.monotonic() - logged_in_at < LOGIN_EVERY_S:
                 return None
             try:
@@ -181,9 +179,7 @@ class UpsShutdownFault:
             return no_effect
         try:
             if site.power.state(node) == "off":
-                return self._confirm_powered_off(
-                    site, clock.monotonic() - self._ordered_at, command
-                )
+                return self._confirm_powered_off(site, command)
         except DriverError as error:
             return FaultConfirmation(
                 False, f"could not determine whether {node} powered off: {error}"
@@ -193,10 +189,9 @@ class UpsShutdownFault:
             True, f"{late}; check its console to see what it is waiting for", None
         )
 
-    def _confirm_powered_off(
-        self, site: SiteDrivers, stop_s: float, command: str
-    ) -> FaultConfirmation:
+    def _confirm_powered_off(self, site: SiteDrivers, command: str) -> FaultConfirmation:
         """Return the ``ShutdownResult`` of a node reported off, unless it accepts a login."""
+        stop_s = site.clock.monotonic() - self._ordered_at
         site.runner.forget(self.target)
         with suppress(DriverError):
             read_boot(site, self.target)
