@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.safety.journal import FILE_NAME, journals, read
+from blackstart.drills.safety.journal import FILE_NAME, first_entries, journals, read
 from blackstart.errors import JournalError
 
 
@@ -29,26 +29,17 @@ class DrillHashChainLink:
         return asdict(self)
 
 
-def read_chain_link(journal: Path) -> tuple[str, DrillHashChainLink] | None:
-    """Return a journal's site and chain link, or ``None`` if it has no link."""
-    if not journal.is_file():  # reading a pipe would block
-        return None
-    try:
-        with journal.open("rb") as file:
-            data = json.loads(file.readline())["data"]
-        return str(data["site"]), DrillHashChainLink(**data["chain"])
-    except (OSError, ValueError, LookupError, TypeError):
-        return None
-
-
 def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillHashChainLink]]:
     """Yield the directory and link of each numbered drill of a site, in order.
 
     Raises ``JournalError`` if the drills directory cannot be read.
     """
-    found = [(journal.parent, read_chain_link(journal)) for journal in journals(drills)]
-    own = [(path, place[1]) for path, place in found if place is not None and place[0] == site]
-    yield from sorted(own, key=lambda item: item[1].number)
+    links = []
+    for journal, begin in first_entries(journals(drills)):
+        with suppress(KeyError, TypeError):  # the journal has no link
+            if str(begin["site"]) == site:
+                links.append((journal.parent, DrillHashChainLink(**begin["chain"])))
+    yield from sorted(links, key=lambda item: item[1].number)
 
 
 def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:
