@@ -34,12 +34,7 @@ class NoMaintenanceRunningGuard:
             for name, guest in site.inventory.guests.items()
             if guest.ssh and guest.running and name in request.expected_down
         ]
-        nodes = [
-            name
-            for name in site.inventory.nodes
-            if name not in request.unaffected_nas_without_login
-        ]
-        hosts = site.circumstances.running_maintenance((*nodes, *inside))
+        hosts = site.circumstances.running_maintenance((*_nodes_to_inspect(request), *inside))
         problems = work_problems(BlastRadius(request.impact), tasks, hosts)
         if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
             return (
@@ -51,6 +46,11 @@ class NoMaintenanceRunningGuard:
             "no cluster task is running, and no maintenance is running on "
             f"{', '.join(hosts)}{unseen_work}"
         )
+
+
+def _nodes_to_inspect(request: SafetyGuardContext) -> list[str]:
+    skipped = request.unaffected_nas_without_login
+    return [name for name in request.site.inventory.nodes if name not in skipped]
 
 
 def _interrupted_deployments(request: SafetyGuardContext) -> list[str]:
@@ -76,12 +76,7 @@ class StorageHealthyGuard:
         stores = site.cluster.stores()
         if stores.value is None:
             return unreadable_refusal("the state of the storages", stores)
-        nodes = [
-            name
-            for name in site.inventory.nodes
-            if name not in request.unaffected_nas_without_login
-        ]
-        hosts = site.circumstances.storage_health(nodes)
+        hosts = site.circumstances.storage_health(_nodes_to_inspect(request))
         if damage := [problem.text for problem in storage_problems(stores.value, hosts)]:
             return f"storage is degraded: {'; '.join(damage)}; repair that first"
         if refusal := refuse_unless_intact(request, self.name):
