@@ -38,6 +38,7 @@ from blackstart.model.faults.changes import RestartUnitStep
 from blackstart.model.outages.subjects import MAAS_API, subject
 from blackstart.model.site.hosting import hosts_renewing_after_restart
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ip_addresses import addresses_of_mac
 from blackstart.observe.collect.dhcp_clients import INFINITE_LIFETIME, READ_ADDRESSES
 from blackstart.pace import paced
 
@@ -287,7 +288,7 @@ class DhcpRenewalFault:
         seen = site.guests.observe()[self.target].interfaces
         if seen.value is None:
             return None
-        addresses = _addresses_of_mac(seen.value, site.inventory.guests[self.target].mac)
+        addresses = addresses_of_mac(seen.value, site.inventory.guests[self.target].mac)
         said = (
             f"{self.target} requested a new lease and now has "
             f"{', '.join(addresses) or 'no address'}"
@@ -312,7 +313,7 @@ class DhcpRenewalFault:
             except (Unreachable, TimedOut) as error:  # ssh fails if the address changed
                 site.runner.forget(self.target)
                 cards = site.guests.observe()[self.target].interfaces
-                addresses = _addresses_of_mac(
+                addresses = addresses_of_mac(
                     cards.value or {}, site.inventory.guests[self.target].mac
                 )
                 if not addresses:
@@ -480,11 +481,6 @@ def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostDhcpLease) -
 def _renew_command(unit: str, device: str) -> str:
     renews = RENEWS.get(unit)
     return f"{renews} {shlex.quote(device)}" if renews else RestartUnitStep(unit=unit).command()
-
-
-def _addresses_of_mac(interfaces: dict[str, Any], mac: str) -> tuple[str, ...]:
-    found = [item for key, items in interfaces.items() if key.lower() == mac for item in items]
-    return tuple(str(address).partition("/")[0] for address in found)
 
 
 def renew_lease(guest: str) -> DhcpRenewalFault:

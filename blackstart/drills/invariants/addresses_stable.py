@@ -27,7 +27,11 @@ from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.site.virtual_addresses import without_virtual
 from blackstart.model.snapshots.differences import tolerated_paths
 from blackstart.model.snapshots.facts import Observed, SiteFacts
-from blackstart.model.values.ip_addresses import format_addresses, same_family_addresses
+from blackstart.model.values.ip_addresses import (
+    addresses_of_mac,
+    format_addresses,
+    same_family_addresses,
+)
 from blackstart.observe.collect.host.subject import derive_fact
 
 
@@ -263,11 +267,7 @@ def _declared_nic_addresses(
     interfaces: dict[str, tuple[str, ...]], guest: Guest
 ) -> tuple[str, ...]:
     """Return the addresses of the guest's NIC that are in the declared address's family."""
-    nics = interfaces.items()
-    addresses = [item for key, items in nics if key.lower() == guest.mac for item in items]
-    return same_family_addresses(
-        (address.partition("/")[0] for address in addresses), guest.address
-    )
+    return same_family_addresses(addresses_of_mac(interfaces, guest.mac), guest.address)
 
 
 def addresses_stable() -> AddressesStableInvariant:

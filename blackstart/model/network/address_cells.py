@@ -12,7 +12,7 @@ from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpHostEntry
 from blackstart.model.network.node_nics import NodeNic
 from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.ip_addresses import addresses_of_mac, family
 from blackstart.model.values.observed import Observed
 
 MachineNic = Guest | NodeNic
@@ -30,9 +30,7 @@ def reported_addresses(facts: SiteFacts, name: str, mac: str) -> tuple[str, ...]
     guest = facts.guests.get(name)
     if guest is None or guest.interfaces.value is None:
         return None
-    shown = guest.interfaces.value.items()
-    found = [item for key, items in shown if key.lower() == mac for item in items]
-    return tuple(address.partition("/")[0] for address in found)
+    return addresses_of_mac(guest.interfaces.value, mac)
 
 
 def unread_cell(

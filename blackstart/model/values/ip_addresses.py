@@ -6,7 +6,7 @@ it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
@@ -73,3 +73,9 @@ def without_port(server: str) -> str:
 def format_addresses(addresses: Iterable[str]) -> str:
     """List addresses in a message."""
     return ", ".join(sorted(addresses)) or "no address"
+
+
+def addresses_of_mac(interfaces: Mapping[str, Iterable[str]], mac: str) -> tuple[str, ...]:
+    """Return the addresses of the NIC with this lower-case MAC address, without their prefixes."""
+    addresses = [item for key, items in interfaces.items() if key.lower() == mac for item in items]
+    return tuple(address.partition("/")[0] for address in addresses)
