@@ -6,7 +6,7 @@ import json
 import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -44,7 +44,7 @@ from blackstart.copies.rehearsal.report import (
     upgrades_document,
 )
 from blackstart.drivers.base import SiteDrivers
-from blackstart.errors import DriverError, JournalError, Unproven, UsageError
+from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph
@@ -62,7 +62,7 @@ from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.predict.upgrades.collect_guest import read_guest_upgrade
 from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.pending import DAY_S, OLDEST_DAYS
-from blackstart.reports.drill.directory import RecordedDrill, read_directory
+from blackstart.reports.drill.directory import read_site_drills
 from blackstart.reports.drill.previous_times import past_drills
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import blackstart_command
@@ -155,7 +155,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
         with _to_standard_error() if console(output).stderr else nullcontext():
             done = _run_as_drills(whole, own, inventory_file, arm)
         journals = list_journal_files(site_path(DRILLS)) - earlier
-        told |= coverage_document(_read_site_drills(journals, inventory.site))
+        told |= coverage_document(read_site_drills(journals, inventory.site))
     if output is not None:
         told |= {**restores_document(inventory, own), "plan_only": only_plan}
         if arm is not None:
@@ -197,7 +197,7 @@ def _rehearse_upgrades(
             done = _run_as_drills(whole, (), inventory_file, arm)
         ended = upgrade_outcomes(
             upgrades,
-            _read_site_drills(list_journal_files(site_path(DRILLS)) - earlier, inventory.site),
+            read_site_drills(list_journal_files(site_path(DRILLS)) - earlier, inventory.site),
         )
         show_outcomes(console(output), ended)
         verdict = worst([verdict, _verdict_of(done), *(it.verdict for it in ended.values())])
@@ -220,15 +220,6 @@ def _to_standard_error() -> Iterator[None]:
         sys.stdout.flush()
         os.dup2(kept, 1)
         os.close(kept)
-
-
-def _read_site_drills(journals: Iterable[Path], site: str) -> Iterator[RecordedDrill]:
-    """Yield the readable drills of this site among the journals."""
-    for journal in sorted(journals):
-        with suppress(JournalError):
-            recorded = read_directory(journal.parent)
-            if recorded.begin_entry.data["site"] == site:
-                yield recorded
 
 
 @dataclass(frozen=True, slots=True)

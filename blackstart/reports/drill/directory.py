@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from itertools import dropwhile
@@ -169,6 +170,15 @@ def read_directory(directory: Path) -> RecordedDrill:
         ),
         unreadable=tuple(unreadable),
     )
+
+
+def read_site_drills(journals: Iterable[Path], site: str) -> Iterator[RecordedDrill]:
+    """Yield a site's readable drills; other sites may store theirs in the same directory."""
+    for journal in sorted(journals):
+        with suppress(JournalError):
+            recorded = read_directory(journal.parent)
+            if recorded.begin_entry.data["site"] == site:
+                yield recorded
 
 
 def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:

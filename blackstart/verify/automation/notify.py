@@ -19,7 +19,7 @@ from blackstart.errors import BlackstartError, JournalError, missing_dependency_
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.directory import RecordedDrill, read_directory
+from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
@@ -66,7 +66,7 @@ def notifying_about_drills(
     try:
         yield exit_codes.append
     finally:
-        recorded = tuple(_read_drills_of_site(inventory, list_journal_files(drills) - before))
+        recorded = tuple(read_site_drills(list_journal_files(drills) - before, inventory.site))
         summary = _summarize_drills(inventory, drills, recorded)
         if summary.verdict is Verdict.PASS and Verdict.FAIL.exit_code in exit_codes:
             headline = "the drills passed, but a test or fixture without a drill failed"
@@ -74,17 +74,6 @@ def notifying_about_drills(
             summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
         sent_at = datetime.now(UTC)
         _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
-
-
-def _read_drills_of_site(
-    inventory: Inventory, journal_files: Collection[Path]
-) -> Iterator[RecordedDrill]:
-    """Yield this site's drills; other sites may store theirs in the same directory."""
-    for journal in sorted(journal_files):
-        with suppress(JournalError):
-            recorded = read_directory(journal.parent)
-            if recorded.begin_entry.data["site"] == inventory.site:
-                yield recorded
 
 
 def _record_deliveries(
