@@ -92,7 +92,7 @@ def test_pressure_is_the_stalled_share_of_the_time_since_the_last_answer():
     watch = MemorySampler(SimpleNamespace(site=site, plan=plan, log=entries))
     watch.start()
     site.clock.sleep(2.2 * PERIOD_S)
-    watch.on_recovery_end()
+    watch.on_probe_wait_end()
     watch.close()
     (entry,) = entries
     assert [(one["available_mib"], one["pressure"]) for one in entry["samples"]] == [

@@ -22,7 +22,6 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.workloads.definitions import Workload
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.suites.model import PytestSuite
 
@@ -35,9 +34,9 @@ class FaultEnding(Enum):
     COMPLETED = auto()
     """The fault ran as planned, so everything is judged."""
     ASSERTION_FAILED = auto()
-    """The scenario's block failed. The site is judged, but not the scenario's invariants."""
+    """The block failed. The site is judged, but of the invariants only ``harm_invariants``."""
     ABORTED = auto()
-    """Anything else went wrong. The drill awaits no recovery, and reports only certain damage."""
+    """Anything else went wrong, so no recovery is awaited. Except after Ctrl-C, harm is judged."""
     ABANDONED = auto()
     """A second interrupt left the fault active, so nothing is judged or cleaned up on the site."""
 
@@ -93,6 +92,11 @@ class DrillContext:
         return self.plans[0]
 
     @property
+    def is_injected(self) -> bool:
+        """Whether the injection has begun."""
+        return self.ending is not FaultEnding.NOT_INJECTED
+
+    @property
     def blast_radius(self) -> tuple[str, ...]:
         """Everything that the faults are expected to take down."""
         return tuple(name for plan in self.plans for name in plan.blast_radius)
@@ -131,9 +135,8 @@ class DrillContext:
         if self.workloads:  # their effects would count as normal activity
             return
         cache.hosts = self.hosts.recovered
-        has_passed = all(judgement.verdict is Verdict.PASS for judgement in self.log.verdicts)
         # A suite runs after the hosts' last read, and may start a service or trigger a mount.
-        if has_passed and not self.suites:
+        if not self.log.has_problem and not self.suites:
             cache.facts = self.snapshot_after
 
 

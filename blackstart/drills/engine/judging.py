@@ -1,7 +1,9 @@
 """Judge a drill. Its verdict is the worst of the judgements in its log, from all phases.
 
-So a drill passes only if it has a judgement, and each one is a pass. An error, a negative proof, an
-unconfirmed undo, lost output and a scenario without an invariant each add one that is not.
+One failure makes it FAIL: a failed invariant, measurement or assertion, a loss on a host, a target
+that did not heal by itself, or an unconfirmed undo. Otherwise, it is UNPROVEN if it has no
+judgement, or one that is unproven: an error, Ctrl-C, a halt, a fault without effect, lost output,
+or a scenario without an invariant. So it passes only if every judgement is a pass.
 """
 
 from __future__ import annotations
@@ -43,23 +45,25 @@ from blackstart.model.values.durations import format_duration
 
 
 def find_ending(drill: DrillContext) -> FaultEnding:
-    """Return how an injected fault ended, from the judgements until its revert."""
-    ending = FaultEnding.COMPLETED
-    for judgement in drill.log.verdicts:
-        if judgement.verdict is not Verdict.FAIL:
-            return FaultEnding.ABORTED
-        if judgement.name == EngineVerdictReason.SCENARIO:
-            ending = FaultEnding.ASSERTION_FAILED
-        elif not _is_one_service_down(drill, judgement):
-            return FaultEnding.ABORTED
-    return ending
+    """Return how the fault ended. Until the revert, only problems are recorded as judgements."""
+    if not drill.is_injected:
+        return FaultEnding.NOT_INJECTED
+    problems = [
+        problem for problem in drill.log.verdicts if not _is_one_service_down(drill, problem)
+    ]
+    if not problems:
+        return FaultEnding.COMPLETED
+    failed_assertion = (EngineVerdictReason.SCENARIO, Verdict.FAIL)
+    if all((problem.name, problem.verdict) == failed_assertion for problem in problems):
+        return FaultEnding.ASSERTION_FAILED
+    return FaultEnding.ABORTED
 
 
-def _is_one_service_down(drill: DrillContext, failure: Judgement) -> bool:
+def _is_one_service_down(drill: DrillContext, problem: Judgement) -> bool:
     """Return whether MAAS or dnsmasq has lost a service, which must not hide their other ones."""
     reasons = (EngineVerdictReason.NOT_HEALED, EngineVerdictReason.NOT_REVERTED)
-    is_about_target = failure.target == drill.plan.target and failure.name in reasons
-    return is_about_target and restarts_dhcp_or_maas(drill.plan)
+    is_down = problem.verdict is Verdict.FAIL and problem.name in reasons
+    return is_down and problem.target == drill.plan.target and restarts_dhcp_or_maas(drill.plan)
 
 
 def judge_drill(
@@ -94,7 +98,7 @@ def judge_drill(
 
 def _judge_unrecovered(drill: DrillContext) -> None:
     """Make the drill unproven if everything has passed, but a probed subject did not recover."""
-    if worst(judgement.verdict for judgement in drill.log.verdicts) is Verdict.PASS:
+    if not drill.log.has_problem:
         for name in drill.unrecovered:
             reason = (
                 f"{name} had not been healthy for the required time when the drill stopped waiting"

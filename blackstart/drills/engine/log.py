@@ -46,6 +46,11 @@ class DrillLogWriter:
     is_judged: bool = False
     _reported_losses: int = 0
 
+    @property
+    def has_problem(self) -> bool:
+        """Whether any judgement so far is a failure or is unproven."""
+        return any(judgement.verdict is not Verdict.PASS for judgement in self.verdicts)
+
     def write(self, step: str, **data: Any) -> None:
         """Append a step to the journal. Raises ``JournalError`` until the rollback begins."""
         self._attempt_write(lambda: self.journal.write(step, **data))

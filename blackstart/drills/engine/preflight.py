@@ -61,7 +61,7 @@ def with_present_placement(site: SiteDrivers) -> SiteDrivers:
         return site
     try:
         return replace(site, inventory=with_placement(site.inventory, site.locate_guests()))
-    except DriverError:  # the guards report an API that does not result
+    except DriverError:  # the guards report an API that does not respond
         return site
 
 
@@ -164,6 +164,7 @@ class DrillPreflight(DrillComponent):
         """Plan the faults and run the guards, for ``--plan``. Raises ``Refusal``."""
         with self._journalling_refusal():
             self._plan_and_run_guards()
+        close_all(self.measurements)
         self.log.write("drill.end", verdict=Verdict.UNPROVEN, plan_only=True)
 
     def admit(self) -> None:
@@ -180,7 +181,6 @@ class DrillPreflight(DrillComponent):
             except BaseException:
                 self.log.rolling_back = True  # a write error must not replace this error
                 probes.stop()
-                close_all(self.measurements)
                 raise
 
     @contextmanager
@@ -195,6 +195,7 @@ class DrillPreflight(DrillComponent):
             yield
         except BaseException as error:
             self.log.rolling_back = True
+            close_all(self.measurements)
             reasons = getattr(error, "reasons", [str(error)])
             self.log.write("drill.end", verdict=Verdict.UNPROVEN, refused=reasons)
             raise

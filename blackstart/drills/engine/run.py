@@ -1,8 +1,8 @@
 """Run the phases of an admitted drill: arm, inject, follow, hold, revert, recover and judge.
 
-The revert always runs, and one that fails does not stop the others (as in teuthology's
-``run_tasks.py``). Checking the steady state before, during and after comes from the Chaos Toolkit,
-but here a failed experiment never skips the revert.
+Every ending, even Ctrl-C, leads through the revert, and a revert that fails does not stop the
+others (as in teuthology's ``run_tasks.py``). Checking the steady state before, during and after
+comes from the Chaos Toolkit.
 """
 
 from __future__ import annotations
@@ -73,7 +73,6 @@ class DrillExecutor(DrillComponent):
         self._errors: list[BaseException] = []
         self._active_at = 0.0
         self._needs_rollback = False
-        self._has_injected = False
         self._is_undo_sent = False
         self._must_judge_side_effects = False
 
@@ -82,8 +81,9 @@ class DrillExecutor(DrillComponent):
     ) -> Iterator[FaultPlan]:
         """Run the phases. It yields to the scenario's block, which may add to ``invariants``.
 
-        An error before the revert becomes a judgement. An interruption, such as Ctrl-C, does too,
-        and is raised again without a wait for recovery. So is any error after the revert.
+        Ctrl-C makes the drill unproven, unless something has failed already. Until the end of the
+        revert, the fault is still reverted; afterwards, the drill just stops waiting. Either way,
+        nothing more is judged, and the interrupt is raised again.
         """
         error: BaseException | None = None
         try:
@@ -93,7 +93,7 @@ class DrillExecutor(DrillComponent):
             self._limit.start()
             if block.has_custom_code:
                 self._note_block_after_boot()
-            yield self.drill.plan
+            yield self.drill.plan  # even if the fault had no effect
             blocks.reraise_swallowed_error()
             block.require_recovers_reached()
             self._end_hold()
@@ -115,7 +115,7 @@ class DrillExecutor(DrillComponent):
     # -- arm, inject and follow -----------------------------------------------------
 
     def _arm(self) -> None:
-        """Write the undo to the journal, and then arm the dead-man timer. Nothing is broken yet."""
+        """Sync the undo to the journal, and then arm the dead-man timer. Nothing is broken yet."""
         drill = self.drill
         self._fault_context.enter_context(normal_timeouts())
         with self.log.phase("arm", "recording the undo steps before injecting the fault"):
@@ -152,7 +152,7 @@ class DrillExecutor(DrillComponent):
             drill.began_at = self._clock.monotonic()
             drill.began_wall = self._clock.wall()
             self.log.write("fault.injecting", fault=plan.fault, target=plan.target)
-            self._has_injected = True
+            drill.ending = FaultEnding.ABORTED  # until ``find_ending`` shows otherwise
             suspend_restart_policies(self.site, plan)
             drill.fault.inject(self.site, plan)
             self.log.write("fault.injected", fault=plan.fault, target=plan.target)
@@ -185,7 +185,7 @@ class DrillExecutor(DrillComponent):
         """Say so if a reboot has already ended, because the block cannot see its outage."""
         plans = self.drill.plans
         booted = [plan.target for plan in plans if kind_of(plan.fault).boots_before_block]
-        if booted and not self.log.verdicts:
+        if booted and not self.log.has_problem:
             self.log.write(BLOCK_AFTER_BOOT, targets=booted)
             self.log.waiting(f"running the scenario's block, after the boot of {', '.join(booted)}")
 
@@ -225,11 +225,11 @@ class DrillExecutor(DrillComponent):
         drill = self.drill
         self._limit.stop()
         left_s = self._active_at + drill.min_duration_s - self._clock.monotonic()
-        if left_s > 0 and not self.log.verdicts:
+        if left_s > 0 and not self.log.has_problem:
             with self.log.phase("hold", f"{left_s:.0f} s"):
                 self._clock.sleep(left_s)
         self._clock.raise_if_aborted()
-        if self.log.verdicts:
+        if self.log.has_problem:
             return
         self._proofs.wait_until_healed()
         for measurement in self._measurements:
@@ -264,7 +264,7 @@ class DrillExecutor(DrillComponent):
                     raise
                 self.record_error(raised)
                 error = raised
-                is_last_attempt = isinstance(raised, Exception)
+                is_last_attempt = isinstance(raised, Exception)  # Ctrl-C gets its notice first
             else:
                 return error
 
@@ -284,7 +284,7 @@ class DrillExecutor(DrillComponent):
             self._report_errors()
             with self._clock.watching_abort_conditions(self._poll_during_revert):
                 drill.follow_ups.roll_back(rollback)
-                if self._has_injected:
+                if drill.is_injected:
                     with self.log.phase("revert", f"undo {plan.fault} on {plan.target}"):
                         proof = rollback.confirm_and_close(plan, drill.fault, undo_error)
                 else:
@@ -298,7 +298,7 @@ class DrillExecutor(DrillComponent):
     def _send_undo(self, rollback: FaultRollbackRunner) -> str:
         """Send the first fault's undo, journal its downtime, and return the undo's error if any."""
         drill = self.drill
-        is_held = self._has_injected and drill.plan.reversibility is FaultReversibility.REVERSIBLE
+        is_held = drill.is_injected and drill.plan.reversibility is FaultReversibility.REVERSIBLE
         downtime_s = self._clock.monotonic() - drill.began_at if is_held else drill.downtime_s
         if self._must_judge_side_effects:
             self._must_judge_side_effects = False
@@ -306,7 +306,7 @@ class DrillExecutor(DrillComponent):
                 self._proofs.undo_only_the_stop(rollback)
             except Exception as error:  # the rest of the undo must still run
                 self.record_error(error)
-        undo_error = rollback.send(drill.plan, drill.fault) if self._has_injected else ""
+        undo_error = rollback.send(drill.plan, drill.fault) if drill.is_injected else ""
         if not self._is_undo_sent:
             self._is_undo_sent = True
             drill.downtime_s = downtime_s
@@ -352,7 +352,7 @@ class DrillExecutor(DrillComponent):
     def _recover(self) -> None:
         """Wait until every probed subject has been healthy for the hold time, and stop probing."""
         drill = self.drill
-        drill.ending = find_ending(drill) if self._has_injected else FaultEnding.NOT_INJECTED
+        drill.ending = find_ending(drill)
         for measurement in self._measurements:
             measurement.on_reverted()
         drill.hosts.record_fault(drill.plan, drill.began_at)
@@ -361,7 +361,7 @@ class DrillExecutor(DrillComponent):
             with self._aborting_if_halted():
                 confirmed_at = wait_for_probes(drill)
         for measurement in self._measurements:
-            measurement.on_recovery_end()
+            measurement.on_probe_wait_end()
         drill.recovery_ended_at = self._clock.monotonic() if confirmed_at is None else confirmed_at
         drill.probes.stop()
 
@@ -405,7 +405,7 @@ class DrillExecutor(DrillComponent):
         self._errors.append(self._limit.error() if is_void else error)
 
     def _report_errors(self) -> None:
-        """Judge the kept errors. Only a failed assertion or observed harm is a failure."""
+        """Judge the kept errors: fail for an assertion or observed harm, and else unproven."""
         while self._errors:
             judgement = judge_error(self._errors[0], self.drill.fault.target)
             self.log.note(f"{judgement.name}: {judgement.reason}")

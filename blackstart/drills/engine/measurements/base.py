@@ -29,6 +29,7 @@ class Recovery:
 class Measurement(DrillComponent):
     """Something that observes every drill. Override only the hooks that you need.
 
+    Each drill has its own instance. Its ``drill.plan.target`` is a node, a guest or the whole site.
     An exception in a hook ends the drill, which then cannot pass; an active fault is still
     reverted. No hook is called between the end of the hold, or an abort, and the undo.
     """
@@ -44,7 +45,7 @@ class Measurement(DrillComponent):
         """Say what will be measured, before the guards run. Change nothing."""
 
     def on_approved(self) -> None:
-        """Do the same after the guards have passed. ``--plan`` calls only these two hooks."""
+        """Do the same after the guards have passed. ``--plan`` then skips to ``close``."""
 
     def before_baselines(self) -> None:
         """Prepare, before the hosts' states are read."""
@@ -84,11 +85,11 @@ class Measurement(DrillComponent):
     def on_reverted(self) -> None:
         """React to the end of the revert, before the wait for the probes."""
 
-    def on_recovery_end(self) -> None:
-        """React to the end of the wait for the probes, or to its omission."""
+    def on_probe_wait_end(self) -> None:
+        """Stop sampling, as the probes do now. Hosts may still be recovering; see ``wait``."""
 
     def wait(self, recovery: Recovery) -> None:
-        """Wait for the subject to recover. This is called only if the ending awaits recovery."""
+        """Wait for the subject, or read it again. Only an ending that awaits recovery does this."""
 
     def add_evidence(self, evidence: DrillEvidence) -> DrillEvidence:
         """Return the evidence with anything that invariants need from this measurement."""
@@ -99,7 +100,7 @@ class Measurement(DrillComponent):
         return ()
 
     def close(self) -> None:
-        """Stop, and release everything. Once the guards have passed, every ending calls this."""
+        """Stop, and release everything. Every drill calls this once, however it ends."""
 
 
 def close_all(measurements: list[Measurement]) -> None:

@@ -102,7 +102,7 @@ class FailoverObserver(Measurement):
         """Stop observing. Later calls do nothing."""
         self._running.close()
 
-    on_recovery_end = close
+    on_probe_wait_end = close
 
     def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
         """Yield the result for each address, role and quorum."""

@@ -39,7 +39,7 @@ class MemorySampler(Measurement):
         """Stop sampling, and write the samples to the journal. Later calls do nothing."""
         self._running.close()
 
-    on_recovery_end = close
+    on_probe_wait_end = close
 
     def _sample(self) -> None:
         host = undo_host(self.drill.plan)

@@ -136,7 +136,7 @@ class DrillMonitoringReader(Measurement):
 
         self._polling.enter_context(self.site.every(POLL_S, poll))
 
-    def on_recovery_end(self) -> None:
+    def on_probe_wait_end(self) -> None:
         """End the silences at once if the site has not recovered, so that the owner is alerted."""
         if self._is_active and (self.drill.unrecovered or not self.drill.ending.awaits_recovery):
             self._silences.end()

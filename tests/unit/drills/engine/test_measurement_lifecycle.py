@@ -114,7 +114,7 @@ def test_plan_calls_only_the_hooks_that_change_nothing(harness, register):
     drill = harness.drill(plan_only=True)
     with drill.fault(fault):
         drill.recovers(*promises(harness.site, fault))
-    assert calls == ["on_planned", "on_approved"]
+    assert calls == ["on_planned", "on_approved", "close"]
 
 
 def test_measurement_that_is_judged_first_precedes_the_invariants(harness, register):
@@ -192,7 +192,7 @@ def test_error_in_any_hook_leaves_no_fault_and_no_pass(harness, register, monkey
     )
     harness.world.clock.pass_without_harness(90)
     assert not differences_from_initial_state(harness.world)
-    assert calls.count("close") == other_calls.count("close") == (hook not in HOOKS[:2])
+    assert calls.count("close") == other_calls.count("close") == 1
 
 
 def test_failing_close_skips_no_other_and_is_reported(harness, register):
