@@ -34,7 +34,7 @@ class FaultEnding(Enum):
     COMPLETED = auto()
     """The fault ran as planned, so everything is judged."""
     ASSERTION_FAILED = auto()
-    """The block failed. The site is judged, but of the invariants only ``harm_invariants``."""
+    """The block failed. The site is judged, but of the scenario's invariants only OOM kills."""
     ABORTED = auto()
     """Anything else went wrong, so no recovery is awaited. Except after Ctrl-C, harm is judged."""
     ABANDONED = auto()

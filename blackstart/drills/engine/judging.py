@@ -1,9 +1,10 @@
-"""Judge a drill. Its verdict is the worst of the judgements in its log, from all phases.
+"""Judge a drill. ``DrillLogWriter.close`` takes the worst judgement of all phases as its verdict.
 
 One failure makes it FAIL: a failed invariant, measurement or assertion, a loss on a host, a target
 that did not heal by itself, or an unconfirmed undo. Otherwise, it is UNPROVEN if it has no
-judgement, or one that is unproven: an error, Ctrl-C, a halt, a fault without effect, lost output,
-or a scenario without an invariant. So it passes only if every judgement is a pass.
+judgement, or one that is unproven. Examples are an error, Ctrl-C, a halt, a fault without effect,
+an outage outside the blast radius, lost output, and a scenario without an invariant. So it passes
+only if every judgement is a pass.
 """
 
 from __future__ import annotations

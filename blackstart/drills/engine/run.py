@@ -242,9 +242,8 @@ class DrillExecutor(DrillComponent):
     def _revert(self, error: BaseException | None) -> BaseException | None:
         """Roll back, and return the last error that has stopped the drill, if any.
 
-        The drill's first Ctrl-C only prints a notice, even during the rollback, which then starts
-        again. After that notice, or after the rollback has failed once, any further error or Ctrl-C
-        abandons the fault to the dead-man timer and ``recover``.
+        The rollback survives one interruption: a Ctrl-C before or during it, or an unexpected error
+        in it. A second one abandons the fault to the dead-man timer and ``blackstart recover``.
         """
         is_last_attempt = False
         if error is not None:
@@ -271,7 +270,7 @@ class DrillExecutor(DrillComponent):
     def roll_back(self) -> None:
         """Revert the faults, confirm the result, and remove the dead-man timer. Safe to repeat.
 
-        The first fault's undo is sent before any output, measurement or follow-up fault.
+        It sends the first fault's undo before it writes, measures or reverts anything else.
         """
         drill = self.drill
         plan = drill.plan

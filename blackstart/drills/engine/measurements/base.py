@@ -29,7 +29,8 @@ class Recovery:
 class Measurement(DrillComponent):
     """Something that observes every drill. Override only the hooks that you need.
 
-    Each drill has its own instance. Its ``drill.plan.target`` is a node, a guest or the whole site.
+    Each drill has its own instance. ``memory.py`` is a short example.
+    ``drill.plan.target`` names a node or a guest, or the site if the fault ``takes_all_down``.
     An exception in a hook ends the drill, which then cannot pass; an active fault is still
     reverted. No hook is called between the end of the hold, or an abort, and the undo.
     """
@@ -71,7 +72,7 @@ class Measurement(DrillComponent):
         """React to the proof that the fault has taken effect."""
 
     def abort_reason(self) -> DrillAborted | None:
-        """Return an error to end the fault early. Every wait before the undo polls this."""
+        """Return an error to end the fault early. Sleeps poll this from *arm* to the undo."""
         return None
 
     def on_hold_end(self) -> None:
@@ -89,7 +90,7 @@ class Measurement(DrillComponent):
         """Stop sampling, as the probes do now. Hosts may still be recovering; see ``wait``."""
 
     def wait(self, recovery: Recovery) -> None:
-        """Wait for the subject, or read it again. Only an ending that awaits recovery does this."""
+        """Take the readings after the recovery here. It is skipped unless ``awaits_recovery``."""
 
     def add_evidence(self, evidence: DrillEvidence) -> DrillEvidence:
         """Return the evidence with anything that invariants need from this measurement."""
