@@ -139,12 +139,6 @@ def _standalone_hypervisors(inventory: Inventory) -> list[str]:
     return standalone_hypervisors(inventory)
 
 
-def _hypervisors_read_over_ssh(inventory: Inventory) -> list[str]:
-    from blackstart.model.hypervisors.guest_ids import ssh_controlled_hypervisors
-
-    return list(ssh_controlled_hypervisors(inventory))
-
-
 def _libvirt_hosts(inventory: Inventory) -> list[str]:
     """List the nodes with `api: libvirt`."""
     return [name for name, node in inventory.nodes.items() if node.api == "libvirt"]
@@ -175,10 +169,12 @@ def guests_checked(inventory: Inventory, fixtures: Iterable[str]) -> list[str]:
     A check that uses the Proxmox VE API gets only the guests that this API manages. If there is no
     such API, it gets all guests and reports that itself.
     """
+    from blackstart.model.hypervisors.guest_ids import ssh_controlled_hypervisors
+
     running = _running_guests(inventory)
     if inventory.proxmox is None or {"proxmox", "with_proxmox"}.isdisjoint(fixtures):
         return running
-    others = _hypervisors_read_over_ssh(inventory)
+    others = ssh_controlled_hypervisors(inventory)
     return [name for name in running if inventory.guests[name].node not in others]
 
 
@@ -533,18 +529,11 @@ def split_tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest
             skipped.setdefault(str(marker.kwargs.get("fault")), item)
     chosen += (item for fault, item in skipped.items() if fault not in kinds)
     for turn, drills in enumerate(kinds.values()):
-        first = [
-            item
-            for item in drills
-            if _node_id_without_target(item) == _node_id_without_target(drills[0])
-        ]
+        scenario = drills[0].nodeid.partition("[")[0]
+        first = [item for item in drills if item.nodeid.partition("[")[0] == scenario]
         chosen.append(first[turn % len(first)])
     left_out = [item for item in items if item not in chosen]
     return [item for item in items if item in chosen], left_out
-
-
-def _node_id_without_target(item: pytest.Item) -> str:
-    return item.nodeid.partition("[")[0]
 
 
 def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
