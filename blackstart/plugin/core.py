@@ -94,7 +94,7 @@ from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
 from blackstart.plugin.verify import NO_XDIST
 from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
-from blackstart.runtime.shipped import shipped_module_name
+from blackstart.runtime.shipped import resolve_shipped, shipped_module_name
 from blackstart.ui.streams import filter_streams
 
 if TYPE_CHECKING:
@@ -293,7 +293,6 @@ def load_site(early_config: pytest.Config) -> None:
             from blackstart.runtime.invocation import pytest_command
             from blackstart.runtime.location import HERE
             from blackstart.runtime.permissions import private_umask
-            from blackstart.runtime.shipped import resolve_shipped
 
             twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))

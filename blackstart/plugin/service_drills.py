@@ -11,6 +11,7 @@ import pytest
 
 from blackstart.errors import BlackstartError, Refusal, Unproven
 from blackstart.model.faults.service_target import ServiceTarget
+from blackstart.model.site.hosting import running_hosts
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.outcome import REFUSED
 from blackstart.plugin.service_ids import (
@@ -110,8 +111,6 @@ class ServiceDrillsPlugin:
 
     def _hosts(self, fault: str) -> list[str]:
         """Return the hosts that consent to a fault, or that are assumed to."""
-        from blackstart.model.site.hosting import running_hosts
-
         if self._source.consent_assumed:
             return self._hosts_with_login()
         hosts = running_hosts(self._inventory)

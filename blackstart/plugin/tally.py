@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.model.values.text import join_first
+from blackstart.model.values.text import count, join_first
 from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.display import TerminalOutputPlugin, is_quiet
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED, RESULT_CODE, SHOWN
@@ -124,7 +124,6 @@ class DrillSummaryPlugin:
             self._display.print(result, f"{_join_names(tests)}: {reason}")
 
     def _print_count(self) -> None:
-        from blackstart.model.values.text import count
         from blackstart.reports.drill.summary import describe_no_change
         from blackstart.reports.drill.terminal import label_style, step_after_plan
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from blackstart.errors import Refusal
+from blackstart.errors import Refusal, format_location, scenario_error
 from blackstart.model.site import hosting
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.old_fixtures import current_name, current_parameters, name_in_use
@@ -315,12 +315,12 @@ def _suggest_consent(
 ) -> None:
     """Suggest a consent for every host of a site-wide fault, or else for one that could give it."""
     from blackstart.model.site.consents import could_consent, required_values
-    from blackstart.model.site.hosting import dhcp_hosts, dns_hosts
 
     able = [name for name in hosts if could_consent(site, name, fault)]
     able = [name for name in able if name not in site.nodes or site.ssh_of(name)]
     if fault == "lease-renewal":  # these servers have static addresses
-        able = [name for name in able if name not in (*dhcp_hosts(site), *dns_hosts(site))]
+        servers = (*hosting.dhcp_hosts(site), *hosting.dns_hosts(site))
+        able = [name for name in able if name not in servers]
     able.sort(key=lambda name: name in site.nodes and site.nodes[name].role == "nas")
     for name in able if whole else able[:1]:
         values = required_values(site, name, fault)
@@ -538,7 +538,6 @@ def split_tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest
 
 def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
     """Raise ``ScenarioError`` if the fault in a scenario's marker does not exist."""
-    from blackstart.errors import format_location, scenario_error
     from blackstart.model.faults.table import faults
 
     if fault not in faults():
