@@ -74,6 +74,7 @@ def read_named(
     found = {name: host for host in read.found if (name := _node_name(host, inventory))}
     options = {"--ssh-key": key, "--known-hosts": known, "--sudo-password": sudo_password}
     given = [word for name, value in options.items() if value for word in (name, value)]
+    skipped = [message for message in read.left_out if isinstance(message, SkippedHostMessage)]
     return AdHocInventory(
         typed=shlex.join([*hosts, *given]),
         text=text,
@@ -81,17 +82,11 @@ def read_named(
         here=tuple(name for name, host in found.items() if host.here),
         act=f"{REBOOT}:{next(iter(found))}" if len(wanted) == len(found) == 1 else UPGRADE,
         unseen=(
-            *(
-                _unreachable_finding(it.host, it.reason)
-                for it in read.left_out
-                if isinstance(it, SkippedHostMessage)
-            ),
+            *(_unreachable_finding(message.host, message.reason) for message in skipped),
             *(item for name, host in found.items() for item in _container_findings(name, host)),
         ),
         as_root={name: _verify_as_root_command(host, given) for name, host in found.items()},
-        unreachable={
-            host.host: host.reason for host in read.left_out if isinstance(host, SkippedHostMessage)
-        },
+        unreachable={message.host: message.reason for message in skipped},
         unresolved={
             name: stale[host.address] for name, host in found.items() if host.address in stale
         },
