@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from statistics import median
@@ -201,43 +201,22 @@ class _JournalTimings:
         elif part.kind is BootGraphPartKind.GUEST:
             self._add_samples(part.id, host, self._guest_boot_times(part))
         elif part.kind is BootGraphPartKind.BOOT:
-            self._add_samples(
-                part.id,
-                host,
-                (
-                    (
-                        it,
-                        _subtract_optional(
-                            seconds_until_guests_start(it), seconds_until_reachable(it)
-                        ),
-                    )
-                    for it in boots
-                ),
-            )
+            self._add_samples(part.id, host, _since_reachable(boots, seconds_until_guests_start))
         elif part.kind is BootGraphPartKind.MOUNT:
             unit = mount_unit(part.label)
-            mounted = ((it, it.ready_s(unit)) for it in self._boots_without_nas_wait(host))
-            self._add_samples(
-                part.id,
-                host,
-                ((it, _subtract_optional(at, seconds_until_reachable(it))) for it, at in mounted),
-            )
+            undelayed = self._boots_without_nas_wait(host)
+            mounted = _since_reachable(undelayed, lambda boot: boot.ready_s(unit))
+            self._add_samples(part.id, host, mounted)
         elif part.kind in (
             BootGraphPartKind.DNS,
             BootGraphPartKind.DHCP,
             BootGraphPartKind.SERVICE,
         ):
             units = [f"{name}.service" for name in UNITS.get(part.kind, (part.label,))]
-            ready = [
-                (it, _subtract_optional(it.ready_s(*units), seconds_until_reachable(it)))
-                for it in boots
-            ]
+            ready = _since_reachable(boots, lambda boot: boot.ready_s(*units))
             rough = all(seconds is None for _, seconds in ready)
             if rough:
-                ready = [
-                    (it, _subtract_optional(it.finished_s, seconds_until_reachable(it)))
-                    for it in boots
-                ]
+                ready = _since_reachable(boots, lambda boot: boot.finished_s)
             self._add_samples(part.id, host, ready, rough=rough)
 
     def _guest_boot_times(self, part: BootComponent) -> Iterator[tuple[BootTimings, float | None]]:
@@ -254,6 +233,15 @@ class _JournalTimings:
             (boot, _subtract_optional(seconds_until_reachable(boot), -loader_s))
             for boot in own.typical_boots
         )
+
+
+def _since_reachable(
+    boots: Iterable[BootTimings], time_of: Callable[[BootTimings], float | None]
+) -> list[tuple[BootTimings, float | None]]:
+    """Return each boot with the time of an event, counted from when the host was reachable."""
+    return [
+        (boot, _subtract_optional(time_of(boot), seconds_until_reachable(boot))) for boot in boots
+    ]
 
 
 def _subtract_optional(seconds: float | None, other_s: float | None) -> float | None:
