@@ -165,20 +165,10 @@ def suggestion_lines(expectation: ExplainedForecast, most: int | None) -> list[L
     shown = expectation.proposals[:most]
     lines = [line for item in shown for line in _proposal_lines(item, undo=most is None)]
     rest = len(expectation.proposals) - len(shown)
-    return [
-        *lines,
-        *(
-            [
-                (
-                    "shorter",
-                    f"{rest} more suggested; use --all to list every change that would "
-                    "speed up recovery",
-                )
-            ]
-            if rest
-            else []
-        ),
-    ]
+    if rest:
+        hint = "use --all to list every change that would speed up recovery"
+        lines.append(("shorter", f"{rest} more suggested; {hint}"))
+    return lines
 
 
 def _proposal_lines(item: SpeedupSuggestion, *, undo: bool) -> Iterator[Line]:
