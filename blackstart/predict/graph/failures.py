@@ -13,20 +13,6 @@ from blackstart.model.outages.subjects import subject
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.values.observed import Record
 
-_CAN_FAIL = (
-    *(
-        BootGraphPartKind.NODE,
-        BootGraphPartKind.MOUNT,
-        BootGraphPartKind.STORE,
-        BootGraphPartKind.GUEST,
-    ),
-    *(
-        BootGraphPartKind.DHCP,
-        BootGraphPartKind.DNS,
-        BootGraphPartKind.NAME,
-        BootGraphPartKind.OUTSIDE,
-    ),
-)
 _RUNNING = (BootGraphPartKind.POWER, BootGraphPartKind.LEASE, BootGraphPartKind.QUORUM)
 _SHARED = (
     BootGraphPartKind.NODE,
@@ -35,6 +21,7 @@ _SHARED = (
     BootGraphPartKind.GUEST,
     BootGraphPartKind.OUTSIDE,
 )
+_CAN_FAIL = (*_SHARED, BootGraphPartKind.DHCP, BootGraphPartKind.DNS, BootGraphPartKind.NAME)
 
 
 class FailureImpact(Record):
