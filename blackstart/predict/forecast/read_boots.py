@@ -26,8 +26,7 @@ from blackstart.drivers.sections import (
     run,
     shell_section,
 )
-from blackstart.drivers.timeouts import gather
-from blackstart.errors import DriverError
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
@@ -115,17 +114,15 @@ def past_boots(site: SiteDrivers, hosts: Iterable[str]) -> Mapping[str, Observed
     inventory = site.inventory
     with_login = set(hosts_with_login(inventory))
     calls = {
-        host: partial(_read_host_boots, site.runner, inventory, host)
+        host: (
+            partial(_read_host_boots, site.runner, inventory, host),
+            partial(unknown_fact, _journal_source(host)),
+        )
         for host in hosts
         if host in with_login
     }
-    answers = gather(calls, workers=AT_ONCE, timeout_s=HOST_S * (len(calls) // AT_ONCE + 1))
-    return {
-        host: unknown_fact(_journal_source(host), answer)
-        if isinstance(answer, DriverError)
-        else answer
-        for host, answer in answers.items()
-    }
+    timeout_s = HOST_S * (len(calls) // AT_ONCE + 1)
+    return gather_with_fallbacks(calls, workers=AT_ONCE, timeout_s=timeout_s)
 
 
 def _journal_source(host: str) -> str:

@@ -20,8 +20,7 @@ from blackstart.drivers.sections import (
     max_duration_s,
     shell_section,
 )
-from blackstart.drivers.timeouts import gather
-from blackstart.errors import DriverError
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.results.cause import FindingRootCause
@@ -91,17 +90,15 @@ def read_pending_upgrades(
     runner: CommandRunner, boots: Mapping[str, HostBootFacts]
 ) -> Mapping[str, PendingUpgrade]:
     """Read the pending upgrades of these hosts, skipping any that was already unreachable."""
-    answers = gather(
-        {host: partial(_read_host_upgrades, runner, host, facts) for host, facts in boots.items()},
-        workers=AT_ONCE,
-        timeout_s=LONGEST_S * max(1, -(-len(boots) // AT_ONCE)),
-    )
-    return {
-        host: unknown_record(PendingUpgrade, f"ssh {host}", it)
-        if isinstance(it, DriverError)
-        else it
-        for host, it in answers.items()
+    calls = {
+        host: (
+            partial(_read_host_upgrades, runner, host, facts),
+            partial(unknown_record, PendingUpgrade, f"ssh {host}"),
+        )
+        for host, facts in boots.items()
     }
+    timeout_s = LONGEST_S * max(1, -(-len(boots) // AT_ONCE))
+    return gather_with_fallbacks(calls, workers=AT_ONCE, timeout_s=timeout_s)
 
 
 def _read_host_upgrades(runner: CommandRunner, host: str, boot: HostBootFacts) -> PendingUpgrade:

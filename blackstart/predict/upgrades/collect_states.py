@@ -9,7 +9,7 @@ from typing import Any
 
 from blackstart.drivers import sections
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.timeouts import gather
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.model.site.inventory import Inventory
@@ -47,18 +47,12 @@ def read_hosts(
     views = site.cluster_views
     readers = host_readers(inventory, site.runner, EVERYTHING, cluster_views=views)
     readers |= guest_readers(inventory, site.runner, EVERYTHING, cluster_views=views)
-    answers = gather(
-        {
-            host: partial(_read_host, site, reader, saved, report)
-            for host, reader in readers.items()
-        },
-        workers=AT_ONCE,
-        timeout_s=host_timeout_s(inventory) * host_batch_count(inventory),
-    )
-    readings = {
-        host: unreadable_host_reading(answer) if isinstance(answer, DriverError) else answer
-        for host, answer in answers.items()
+    calls = {
+        host: (partial(_read_host, site, reader, saved, report), unreadable_host_reading)
+        for host, reader in readers.items()
     }
+    timeout_s = host_timeout_s(inventory) * host_batch_count(inventory)
+    readings = gather_with_fallbacks(calls, workers=AT_ONCE, timeout_s=timeout_s)
     if saved is not None or views is None:
         return readings
     states = survey_clusters(views, {host: it.state for host, it in readings.items()}).states
