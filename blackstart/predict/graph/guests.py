@@ -33,12 +33,11 @@ def add_volume_dependencies(
     for item in volumes_opened_at_start(config):
         evidence_line = f"{source}: {item.key}: {config.get(item.key, item.volid)}"
         if item.store is not None:
-            store = _add_storage(builder, node, item.store, evidence_line)
-            builder.add_dependency(start, store, f"has its volume {item.key} on it", evidence_line)
-            continue
-        mount = add_mount_holding(builder, node, item.volid)
-        if mount is not None:
-            builder.add_dependency(start, mount, f"has its volume {item.key} on it", evidence_line)
+            holder: str | None = _add_storage(builder, node, item.store, evidence_line)
+        else:
+            holder = add_mount_holding(builder, node, item.volid)
+        if holder is not None:
+            builder.add_dependency(start, holder, f"has its volume {item.key} on it", evidence_line)
 
 
 def _add_storage(builder: BootGraphBuilder, node: str, name: str, evidence_line: str) -> str:

@@ -351,23 +351,20 @@ def _add_quorum(builder: BootGraphBuilder) -> None:
     if len(members) < 2:
         return
     quorum = part_id(BootGraphPartKind.QUORUM, inventory.site)
-    votes, needed, online = (
-        (cluster.votes, cluster.quorum, cluster.online) if cluster else (None, None, None)
-    )
-    if votes is None or needed is None or online is None:
+    if cluster is None:
         builder.record_unknown(
             quorum, "the number of votes required for quorum was not read", "api GET cluster/status"
         )
         return
-    for fact in (votes, needed, online):
+    for fact in (cluster.votes, cluster.quorum, cluster.online):
         if fact.value is None:
             what = f"could not read the number of votes required for quorum ({fact.error})"
             builder.record_unknown(quorum, what, fact.source, fact.because)
             return
-    assert cluster is not None
     voters = cluster_from_api(cluster, None, members)
     elsewhere = sum(member.votes for member in voters.members if member.instance)
-    cited = f"{votes.source}: {votes.value} votes, {needed.value} needed, {elsewhere} elsewhere"
+    counts = f"{cluster.votes.value} votes, {cluster.quorum.value} needed, {elsewhere} elsewhere"
+    cited = f"{cluster.votes.source}: {counts}"
     enough = min(len(members), max(1, voters.needed - elsewhere))
     label = f"quorum ({enough} of {len(members)} nodes)"
     builder.add_part(
