@@ -215,12 +215,10 @@ def detail_blocks(expectation: ExplainedForecast, *, everything: bool) -> list[l
     ]
 
 
-def lines(
-    expectation: ExplainedForecast, *, everything: bool, label: str = "downtime"
-) -> list[Line]:
+def lines(expectation: ExplainedForecast, *, everything: bool) -> list[Line]:
     """Return the headline and its details as labelled lines."""
     blocks = detail_blocks(expectation, everything=everything)
-    return [(label, headline(expectation)), *(line for block in blocks for line in block)]
+    return [("downtime", headline(expectation)), *(line for block in blocks for line in block)]
 
 
 def notes(expectation: ExplainedForecast) -> list[str]:

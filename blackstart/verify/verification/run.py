@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from functools import cache, partial
@@ -37,7 +37,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot, VerifyResult
 from blackstart.model.site.census import with_census_additions
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import clients_of
@@ -169,7 +168,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     offers_twin = not (request.twin_arguments or request.engine or request.rebooted_nodes)
     expected = _with_observed_boots(read.expected, read.observations, act, inventory)
     clusters = read.clusters
-    clients = _describe_clients(request, inventory, read, clusters)
+    clients = _describe_clients(request, inventory, read)
     down = impact(act, inventory).hosts if act else ()
     report = verify.VerifyReport(
         decision,
@@ -362,7 +361,7 @@ def _states(read: CheckResults) -> dict[str, HostState]:
 
 
 def _describe_clients(
-    request: VerifyRequest, inventory: Inventory, read: CheckResults, clusters: Sequence[Cluster]
+    request: VerifyRequest, inventory: Inventory, read: CheckResults
 ) -> tuple[str, ...]:
     """Name the resolvers and gateways on the node of ``--before reboot``, and its clients."""
     node = request.act.node if request.before and request.act else None
@@ -371,7 +370,7 @@ def _describe_clients(
     clients = clients_of({node}, inventory, _states(read))
     return (
         *site_map(inventory, _states(read)).describe_roles({node}),
-        *(client.describe(node) for client in clients if not is_peer(client, clusters)),
+        *(client.describe(node) for client in clients if not is_peer(client, read.clusters)),
     )
 
 

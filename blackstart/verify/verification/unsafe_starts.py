@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from blackstart.model.repairs.starts import withhold_start
-from blackstart.model.results.finding import Finding, Severity
+from blackstart.model.results.finding import Finding, is_critical_failure
 from blackstart.model.results.fixes import Fix
-from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.predictions import ABSENT_MOUNT_CHECKS
 
 STORAGE_CHECKS = frozenset(
@@ -40,5 +39,4 @@ def without_unsafe_starts(findings: Sequence[Finding]) -> list[Finding]:
 
 def _is_storage_failure(finding: Finding) -> bool:
     is_lost_mount = (finding.path or "").startswith(f"hosts/{finding.target}/mounts/")
-    is_critical = (finding.verdict, finding.severity) == (Verdict.FAIL, Severity.CRITICAL)
-    return is_critical and (is_lost_mount or finding.check in STORAGE_CHECKS)
+    return is_critical_failure(finding) and (is_lost_mount or finding.check in STORAGE_CHECKS)
