@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
 from blackstart.drills.safety.journal import journals
 from blackstart.errors import JournalError
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.runtime.directories import TWIN_DRILLS
 
 
@@ -31,21 +29,3 @@ def twin_drill_directories(drills: Path) -> list[Path]:
         with suppress(JournalError):
             found += (journal.parent for journal in journals(root, SiteKind.TWIN))
     return found
-
-
-def read_twin_drills(
-    drills: Path, site: str, skip: Collection[str] = ()
-) -> Iterator[tuple[Path, DrillSummary]]:
-    """Yield the directory and summary of each twin drill of a site, except those named in ``skip``.
-
-    Plans are omitted. So are unreadable drills, because they cannot hide a fault on the real site.
-    """
-    for directory in twin_drill_directories(drills):
-        if directory.name in skip:
-            continue
-        try:
-            summary = stored_summary(directory)
-        except (JournalError, ValueError, LookupError, OSError):
-            continue
-        if summary.site == site and not summary.plan_only:
-            yield directory, summary

@@ -29,7 +29,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.previous_times import fault_took_effect
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
-from blackstart.reports.drill.twin_drills import read_twin_drills
+from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.reports.findings.declarations import is_explained_by
 from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
@@ -68,11 +68,17 @@ def runs_of_drills(
 def runs_of_twin_drills(
     drills: Path, site: str, known: Collection[str], inventory: Inventory | None = None
 ) -> Iterator[tuple[str, RecordedRun]]:
-    """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``."""
-    skip = {name.removesuffix(ON_TWINS) for name in known if name.endswith(ON_TWINS)}
-    for directory, summary in read_twin_drills(drills, site, skip):
-        name = directory.name + ON_TWINS if summary.complete else ""
-        yield name, run_of_drill(summary, directory, inventory)
+    """Yield the same as ``runs_of_drills`` for twin drills, whose names end in ``ON_TWINS``.
+
+    Plans are omitted. So are unreadable drills, because they cannot hide a fault on the real site.
+    """
+    for directory in twin_drill_directories(drills):
+        name = directory.name + ON_TWINS
+        if name in known:
+            continue
+        summary = read_summary(directory)
+        if summary is not None and summary.site == site and not summary.plan_only:
+            yield (name if summary.complete else ""), run_of_drill(summary, directory, inventory)
 
 
 def read_summary(directory: Path) -> DrillSummary | None:

@@ -21,7 +21,8 @@ from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
-from blackstart.reports.drill.twin_drills import read_twin_drills
+from blackstart.reports.drill.summary import stored_summary
+from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.runtime.directories import TWIN_DRILLS
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site as web_site
@@ -185,9 +186,9 @@ def test_drills_do_not_run_when_a_twin_never_accepts_a_login(booted, lack, code)
     booted.stuck = [("nas", TwinRegression(BOOTS, "no login", "the kernel panics", lack=lack))]
     assert booted.drill(home.plan()) == (False, code)
     assert "nas: the kernel panics" in booted.output
-    recorded = read_twin_drills(booted.root / "reports/drills", home.HOME.site)
-    assert [it.reason for _, it in recorded] == (
-        [] if lack else ["first-boot [nas]: nas: the kernel panics"]
+    recorded = map(stored_summary, twin_drill_directories(booted.root / "reports/drills"))
+    assert [(summary.site, summary.reason) for summary in recorded] == (
+        [] if lack else [(home.HOME.site, "first-boot [nas]: nas: the kernel panics")]
     )
 
 
