@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from pydantic import BaseModel, ConfigDict
-
 from blackstart.model.outages.samples import (
     ProbeOutage,
     ProbeSeries,
@@ -19,28 +17,25 @@ from blackstart.model.outages.samples import (
 )
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.values.durations import format_duration
+from blackstart.model.values.observed import Record
 
 GUEST = "guest/"
 REACHED_BY = ("icmp", "ssh")
 
 
-class DurationBounds(BaseModel):
+class DurationBounds(Record):
     """The lower and upper bound of a duration in seconds; ``upper_s`` is ``None`` if unknown."""
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     lower_s: float
     upper_s: float | None
 
 
-class ProbeOutcome(BaseModel):
+class ProbeOutcome(Record):
     """The result of one probe. ``outage`` is the total of all outages after the injection.
 
     ``distrusted`` says why its samples are unreliable, ``gaps`` are periods without samples, and
     ``coverage`` is the fraction of the expected samples that it took.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     probe: str
     kind: str
@@ -55,14 +50,12 @@ class ProbeOutcome(BaseModel):
     distrusted: str | None
 
 
-class GuestRecovery(BaseModel):
+class GuestRecovery(Record):
     """A guest's recovery time after a fault, compared with its budget (RTO).
 
     ``within`` is whether it met the budget, or ``None`` if that is unproven. ``note`` says the same
     in words.
     """
-
-    model_config = ConfigDict(frozen=True, extra="forbid")
 
     guest: str
     node: str | None
