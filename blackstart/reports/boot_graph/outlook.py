@@ -36,15 +36,13 @@ from blackstart.reports.boot_graph.labels import (
     title,
 )
 from blackstart.runtime.invocation import program_command
-from blackstart.ui.terminal import MOST, print_lines
+from blackstart.ui.terminal import MOST, Line, print_lines
 
 _WORDS = {
     Verdict.PASS: ("GO", "bold green"),
     Verdict.FAIL: ("NO-GO", "bold red"),
     Verdict.UNPROVEN: ("UNPROVEN", "bold yellow"),
 }
-Line = tuple[str, str, str]
-"""A line of terminal output: its label, its text and its style."""
 
 
 def print_outlook(
@@ -78,24 +76,19 @@ def outlook_lines(
     for link in outlook.races:
         yield "race", printable(f"{outlook.graph.by_id[link.after].host}: {link.why}"), "bold red"
     unread = [append_fix(cause.problem, cause.fix) for cause in outlook.unreadable_reasons]
-    for gap in _limit_lines("unproven", unread, most):
-        yield (*gap, "bold yellow")
-    for label, text in (
-        *_stage_lines(outlook),
-        *_guest_start_order_lines(outlook),
-        *_critical_path_lines(outlook),
-    ):
-        yield label, text, ""
+    yield from _limit_lines("unproven", unread, most, "bold yellow")
+    yield from _stage_lines(outlook)
+    yield from _guest_start_order_lines(outlook)
+    yield from _critical_path_lines(outlook)
     taken = [
         _describe_failure_impact(outlook, item.part, item.takes, item.groups)
         for item in outlook.failures
     ]
-    for label, text in _limit_lines("impact", taken, most):
-        yield label, text, ""
+    yield from _limit_lines("impact", taken, most)
     for pair in outlook.pairs:
         style = "" if pair.starts and not pair.domains else "bold yellow"
         yield "group", _describe_redundant_group(outlook, pair), style
-    yield from ((*line, "") for line in _observed_lines(outlook, most))
+    yield from _observed_lines(outlook, most)
     yield "times", _describe_source_of_times(outlook), ""
     if expected is not None:
         for label, text in forecast.lines(expected, everything=most is None):
@@ -127,7 +120,7 @@ def _never_starting_lines(outlook: ColdStartAnalysis, most: int | None) -> Itera
         yield "never", f"would not start: {names}", "bold red"
 
 
-def _observed_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[tuple[str, str]]:
+def _observed_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[Line]:
     """Yield the observed dependencies that are not open races, labelled with their order."""
     for order in LateDependencyRisk:
         if order is not LateDependencyRisk.RACE:
@@ -144,17 +137,17 @@ def _describe_use(outlook: ColdStartAnalysis, link: BootDependency) -> str:
     return printable(f"{text}; {link.evidence[0]}" if needs_evidence else text)
 
 
-def _stage_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
+def _stage_lines(outlook: ColdStartAnalysis) -> Iterator[Line]:
     label = "order"
     for stage in outlook.prediction.stages():
         last = max(stage.parts, key=lambda item: item.at_s)
         names = ", ".join(_part_title(outlook, item.part) for item in stage.parts)
         when = format_time_bound(last)
-        yield label, f"{stage.number}. {names}{f' ({when})' if when else ''}"
+        yield label, f"{stage.number}. {names}{f' ({when})' if when else ''}", ""
         label = ""
 
 
-def _guest_start_order_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
+def _guest_start_order_lines(outlook: ColdStartAnalysis) -> Iterator[Line]:
     """Yield each host's guests in start order, with the delays between them."""
     after = {
         link.before: link for link in outlook.graph.links if link.kind is BootDependencyKind.AFTER
@@ -169,10 +162,10 @@ def _guest_start_order_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, 
             pause = f" +{format_duration(link.delay_s)}" if link.delay_s else ""
             turn = link.after
             words.append(f"{pause} > {outlook.graph.by_id[turn].label}")
-        yield "guests", f"start order on {part.host}: {''.join(words)}"
+        yield "guests", f"start order on {part.host}: {''.join(words)}", ""
 
 
-def _critical_path_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]]:
+def _critical_path_lines(outlook: ColdStartAnalysis) -> Iterator[Line]:
     """Yield the critical path: the chain of components up to the one that starts last."""
     steps: list[str] = []
     reached_s = 0.0
@@ -181,7 +174,7 @@ def _critical_path_lines(outlook: ColdStartAnalysis) -> Iterator[tuple[str, str]
         steps.append(f"{_part_title(outlook, item.part)}{when}")
         reached_s = item.at_s
     if steps:
-        yield "path", f"longest chain: {' > '.join(steps)}"
+        yield "path", f"longest chain: {' > '.join(steps)}", ""
 
 
 def _describe_failure_impact(
@@ -227,10 +220,12 @@ def _suggest_next_step(outlook: ColdStartAnalysis, inventory: str) -> str:
     return f"{program_command()} drill scenarios/test_cold_start.py --inventory {file} --plan"
 
 
-def _limit_lines(label: str, texts: Sequence[str], most: int | None) -> Iterator[tuple[str, str]]:
-    yield from ((label, text) for text in texts[:most])
+def _limit_lines(
+    label: str, texts: Sequence[str], most: int | None, style: str = ""
+) -> Iterator[Line]:
+    yield from ((label, text, style) for text in texts[:most])
     if most is not None and len(texts) > most:
-        yield "more", f"{len(texts) - most} more of these; --all shows them"
+        yield "more", f"{len(texts) - most} more of these; --all shows them", style
 
 
 def _part_title(outlook: ColdStartAnalysis, part: str) -> str:
