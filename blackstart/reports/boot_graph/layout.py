@@ -263,22 +263,16 @@ def connector_lines(
     graph = outlook.graph
     around = {(link.before, link.after): cycle for cycle in outlook.cycles for link in cycle.links}
     shown = [link for link in graph.links if _is_link_drawn(graph, link, around)]
-    plain = {(_box_id(graph, link.before), _box_id(graph, link.after)) for link in shown}
-    plain -= {(one, other) for one, other in plain if one == other}
     needed = _transitive_reduction(
-        {
-            (_box_id(graph, link.before), _box_id(graph, link.after))
-            for link in shown
-            if link.kind is BootDependencyKind.NEEDS
-        },
+        {_box_ends(graph, link) for link in shown if link.kind is BootDependencyKind.NEEDS}
     )
     done: set[tuple[str, str]] = set()
     routes = _assign_routes(found)
     for link in sorted(shown, key=lambda link: (link.before, link.after) in around):
-        ends = (_box_id(graph, link.before), _box_id(graph, link.after))
+        ends = _box_ends(graph, link)
         cycle = around.get((link.before, link.after))
         kept = cycle is not None or link.kind is not BootDependencyKind.NEEDS or ends in needed
-        if ends in plain and kept and (ends not in done or cycle is not None):
+        if ends[0] != ends[1] and kept and (ends not in done or cycle is not None):
             done.add(ends)
             yield _route_line(found, routes, ends, link, cycle)
 
@@ -295,8 +289,10 @@ def _is_link_drawn(
     )
 
 
-def _box_id(graph: BootGraph, part: str) -> str:
-    return box_id_for_part(graph, part) or part
+def _box_ends(graph: BootGraph, link: BootDependency) -> tuple[str, str]:
+    before = box_id_for_part(graph, link.before) or link.before
+    after = box_id_for_part(graph, link.after) or link.after
+    return before, after
 
 
 def _transitive_reduction(pairs: set[tuple[str, str]]) -> set[tuple[str, str]]:
