@@ -45,7 +45,7 @@ from blackstart.model.results.monitor_results import READABLE, STAYS_UP
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import RESULT_FORMAT, ObservedBoot
 from blackstart.model.values.printable import printable
-from blackstart.model.values.text import count
+from blackstart.model.values.text import count, join_first
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.questions import row_lines, rows_of_boot
@@ -697,15 +697,13 @@ def _title(finding: Finding) -> str:
 
 def _join_to_fit(names: Sequence[str], limits: ReportLineLimits) -> str:
     """Join as many names as fit into the rows of one entry, and count the others."""
-    text = ", ".join(names)
     if limits.rows is None:
-        return text
+        return ", ".join(names)
     width = limits.rows * (WIDTH - LABEL_WIDTH) - _RESERVED_COLUMNS
     shown = list(names)
     while len(shown) > 1 and cell_len(", ".join(shown)) > width:
         shown.pop()
-    rest = len(names) - len(shown)
-    return f"{', '.join(shown)} and {rest} more" if rest else text
+    return join_first(names, len(shown))
 
 
 def _downtime_lines(

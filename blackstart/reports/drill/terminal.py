@@ -288,10 +288,7 @@ def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
 def _passed_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
-    counts: dict[str, int] = {}
-    for item in summary.judgements_with(Verdict.PASS):
-        if item.name not in wrong:
-            counts[item.name] = counts.get(item.name, 0) + 1
+    counts = Counter(item.name for item in summary.invariants if item.name not in wrong)
     if counts:
         yield LabelledOutputLine(
             "passed", ", ".join(f"{name} ({number})" for name, number in counts.items())

@@ -25,6 +25,7 @@ from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.recovery_times import GUEST, ProbeOutcome
 from blackstart.reports.drill.service_times import ServiceOutageWithHost, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.ui.web import collapsed
 
 # --- The order of a timeline's rows: each host, its guests, their services; then the rest.
 
@@ -250,9 +251,7 @@ def draw(body: Element, given: DrillTimeline, *, brief: bool = False) -> None:
     if shown:
         _add_legend(body, {bar.kind for lane in (*given.lanes, *given.alerts) for bar in lane.bars})
     if more:
-        held = SubElement(body, "details")
-        SubElement(held, "summary").text = f"{counted} ({len(more)})"
-        _add_timeline_table(held, given, more)
+        _add_timeline_table(collapsed(body, f"{counted} ({len(more)})"), given, more)
 
 
 def _add_legend(body: Element, kinds: set[str]) -> None:

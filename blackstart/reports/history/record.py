@@ -19,7 +19,7 @@ from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -369,10 +369,9 @@ class DrillHistory(Record):
     def verdict(self) -> Verdict:
         """The worst verdict of any scenario; unproven if no drill exists or one is unreadable."""
         verdicts = {line.verdict for line in self.lines}
-        if Verdict.FAIL in verdicts:
-            return Verdict.FAIL
-        complete = verdicts == {Verdict.PASS} and not self.unreadable
-        return Verdict.PASS if complete else Verdict.UNPROVEN
+        if self.unreadable:
+            verdicts.add(Verdict.UNPROVEN)
+        return worst(verdicts)
 
 
 class StoredDrill(Record):

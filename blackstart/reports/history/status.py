@@ -19,7 +19,7 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.text import join_with_and
+from blackstart.model.values.text import count, join_with_and
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.findings.tracked_finding import ON_TWINS, FindingState, TrackedFinding
@@ -128,10 +128,8 @@ class StoredSiteStatus:
         return open_critical_findings(self.book, self.inventory, self.today)
 
     def _awaited_retests(self) -> str:
-        count = sum(finding.state is FindingState.REPAIRED for finding in self.book.findings)
-        return {0: "", 1: "1 repair awaits its retest"}.get(
-            count, f"{count} repairs await a retest"
-        )
+        number = sum(finding.state is FindingState.REPAIRED for finding in self.book.findings)
+        return count(number, "repair awaits its retest", "repairs await a retest") if number else ""
 
     @property
     def blockers(self) -> tuple[Finding, ...]:
@@ -189,10 +187,10 @@ class StoredSiteStatus:
             detail += ". A twin does not test the hardware."
         if retests := self._awaited_retests():
             word, text, detail = "GO", retests, ""
-        if count := sum(
+        if warnings := sum(
             not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
         ):
-            detail += " 1 warning is open." if count == 1 else f" {count} warnings are open."
+            detail += f" {count(warnings, 'warning is', 'warnings are')} open."
         return StatusHeadline(PASS, word, text, detail.strip())
 
     def _open_fault_headlines(self) -> Iterator[StatusHeadline]:
@@ -283,9 +281,9 @@ class StoredSiteStatus:
             ("OVERDUE", "overdue", overdue_findings(self.book, self.inventory, self.today)),
         ):
             if found:
-                count = "1 finding is" if len(found) == 1 else f"{len(found)} findings are"
+                subject = count(len(found), "finding is", "findings are")
                 detail = "On twins: " * found[0].is_of_twins + found[0].present_problem
-                yield StatusHeadline(FAIL, word, f"{count} {state}", detail)
+                yield StatusHeadline(FAIL, word, f"{subject} {state}", detail)
 
     def _power_forecast_headlines(self) -> Iterator[StatusHeadline]:
         if self.power_problem:

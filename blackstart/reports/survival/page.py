@@ -17,7 +17,7 @@ from blackstart.reports.survival.model import (
 )
 from blackstart.reports.survival.providers import combine_rows
 from blackstart.reports.titles import fault_title
-from blackstart.ui.web import paragraph
+from blackstart.ui.web import collapsed, paragraph
 
 TITLE = "What does each service survive?"
 LEGEND = (
@@ -130,8 +130,7 @@ def _add_results(cell: Element, results: Sequence[ServiceDrillResult]) -> None:
     parent = SubElement(cell, "div")
     for number, result in enumerate(results):
         if number == UNFOLDED:
-            parent = SubElement(parent, "details")
-            SubElement(parent, "summary").text = f"{len(results) - UNFOLDED} more"
+            parent = collapsed(parent, f"{len(results) - UNFOLDED} more")
         _add_result(SubElement(parent, "p", title=result.drill), result)
 
 
