@@ -11,7 +11,7 @@ from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.proxmox.census import find_undeclared
 from blackstart.drivers.proxmox.driver import create_client
-from blackstart.drivers.timeouts import gather
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.guest_address import (
@@ -46,26 +46,13 @@ GUESTS_S = paced(90.0)
 def take_census(wires: DriverDependencies, *, containers: bool) -> UndeclaredSiteWorkloads:
     """List what the inventory omits. A failed listing is recorded as a gap, not raised."""
     inventory = wires.inventory
-    hosts = gather(
-        {
-            host: partial(_take_host_census, wires, host, containers)
-            for host in hosts_with_login(inventory)
-        },
-        workers=AT_ONCE,
-        timeout_s=(HOST_S + GUESTS_S) * host_batch_count(inventory),
-    )
-    census = UndeclaredSiteWorkloads(
-        hosts={
-            host: UndeclaredHostWorkloads(
-                gaps=(
-                    _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", found)),
-                )
-            )
-            if isinstance(found, DriverError)
-            else found
-            for host, found in hosts.items()
-        }
-    )
+    parts = {
+        host: (partial(_take_host_census, wires, host, containers), partial(_failed_census, host))
+        for host in hosts_with_login(inventory)
+    }
+    timeout_s = (HOST_S + GUESTS_S) * host_batch_count(inventory)
+    hosts = gather_with_fallbacks(parts, workers=AT_ONCE, timeout_s=timeout_s)
+    census = UndeclaredSiteWorkloads(hosts=hosts)
     wires = replace(wires, inventory=with_hypervisors(inventory, census))
     census = _with_proxmox_guests(wires, census)
     guests = with_placement(inventory, census.moved).guests
@@ -98,6 +85,11 @@ def _take_host_census(
             "gaps": (*gaps, *found.gaps),
         }
     )
+
+
+def _failed_census(host: str, error: DriverError) -> UndeclaredHostWorkloads:
+    gap = _listing_failure_cause("guests and mounts", host, unknown_fact("ssh", error))
+    return UndeclaredHostWorkloads(gaps=(gap,))
 
 
 def _detect_hypervisor(

@@ -11,7 +11,7 @@ from blackstart.drivers.base import CommandRunner, PowerControl
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.switches.base import PowerOutletDriver
-from blackstart.drivers.timeouts import gather
+from blackstart.drivers.timeouts import Part, gather_with_fallbacks
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import nodes_with_api, proxmox_cluster_members
 from blackstart.model.hypervisors.guest_volumes import volumes_opened_at_start
@@ -51,46 +51,35 @@ class HypervisorAndBmcCollector:
 
     def __call__(self) -> HypervisorAndBmcFacts:
         """Read all facts now; an endpoint that does not answer gets errors in its facts."""
-        calls: dict[str, Callable[[], Any]] = {}
+        parts: dict[str, Part] = {}
         if self.proxmox is not None:
-            calls["proxmox"] = self.proxmox
+            parts["proxmox"] = self.proxmox, _unreadable_proxmox
         declared = self.inventory.backups.etc_pve
         if declared is not None:
-            calls["copy"] = partial(collect_config_backup, self.runner, declared)
+            read_backup = partial(collect_config_backup, self.runner, declared)
+            parts["copy"] = read_backup, partial(unknown_fact, "ssh")
         hosts = [name for name in self.inventory.nodes if self.power.supports(name)]
-        calls |= {f"controller {host}": partial(self._read_bmc, host) for host in hosts}
+        for host in hosts:
+            read_bmc = partial(self._read_bmc, host)
+            parts[f"controller {host}"] = read_bmc, partial(self._unreachable_bmc, host)
         hypervisors = [
             (driver, host, f"{api} {host}")
             for api, driver in OVER_SSH.items()
             for host in nodes_with_api(self.inventory, api)
         ]
         for driver, host, key in hypervisors:
-            calls[key] = partial(driver.read, self.runner, self.inventory, host)
-        bound_s = self.reachability.cap_timeout(GATHER_S) + GRACE_S
-        found: dict[str, Any] = dict(gather(calls, workers=WORKERS, timeout_s=bound_s))
-        late = {key: answer for key, answer in found.items() if isinstance(answer, DriverError)}
-        proxmox = found.get("proxmox")
-        if "proxmox" in late:
-            error = late["proxmox"]
-            proxmox = unknown_proxmox_facts("the token", 0.0, "api", str(error), error.because)
+            read_hypervisor = partial(driver.read, self.runner, self.inventory, host)
+            parts[key] = read_hypervisor, partial(unknown_record, driver.facts, f"ssh {host}")
+        timeout_s = self.reachability.cap_timeout(GATHER_S) + GRACE_S
+        results = gather_with_fallbacks(parts, workers=WORKERS, timeout_s=timeout_s)
+        proxmox = results.get("proxmox")
         of_hypervisors: dict[str, Any] = {}
         for driver, host, key in hypervisors:
-            facts = (
-                unknown_record(driver.facts, f"ssh {host}", late[key])
-                if key in late
-                else found[key]
-            )
-            of_hypervisors.setdefault(driver.readiness_field, {})[host] = facts
+            of_hypervisors.setdefault(driver.readiness_field, {})[host] = results[key]
         return HypervisorAndBmcFacts(
             proxmox=proxmox,
-            bmcs={
-                host: self._unreachable_bmc(host, late[key]) if key in late else found[key]
-                for host in hosts
-                for key in [f"controller {host}"]
-            },
-            pve_config_backup=unknown_fact("ssh", late["copy"])
-            if "copy" in late
-            else found.get("copy"),
+            bmcs={host: results[f"controller {host}"] for host in hosts},
+            pve_config_backup=results.get("copy"),
             host_paths_of_guests=self._check_guest_paths(proxmox)
             if proxmox is not None and proxmox.guests.known
             else {},
@@ -154,18 +143,16 @@ class HypervisorAndBmcCollector:
                 wanted[row.node] |= {
                     it.volid for it in volumes_opened_at_start(config or {}) if it.is_path
                 }
-        asked = gather(
-            {
-                host: partial(collect_path_states, self.runner, host, paths)
-                for host, paths in wanted.items()
-            },
-            workers=WORKERS,
-            timeout_s=self.reachability.cap_timeout(FILES_S),
-        )
-        return {
-            host: unknown_fact(f"ssh {host}", answer) if isinstance(answer, DriverError) else answer
-            for host, answer in asked.items()
-        }
+        parts: dict[str, Part] = {}
+        for host, paths in wanted.items():
+            read = partial(collect_path_states, self.runner, host, paths)
+            parts[host] = read, partial(unknown_fact, f"ssh {host}")
+        timeout_s = self.reachability.cap_timeout(FILES_S)
+        return gather_with_fallbacks(parts, workers=WORKERS, timeout_s=timeout_s)
+
+
+def _unreadable_proxmox(error: DriverError) -> ProxmoxFacts:
+    return unknown_proxmox_facts("the token", 0.0, "api", str(error), error.because)
 
 
 def _bmc_accepts_login(power: PowerControl, source: str, host: str) -> Observed[bool]:

@@ -16,7 +16,7 @@ from blackstart.drivers.sections import (
     ScriptSectionOutput,
     run,
 )
-from blackstart.drivers.timeouts import gather
+from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_ssh_login
@@ -109,23 +109,16 @@ class HostBootFactsCollector:
         )
         until = scaled_monotonic() + whole_s
         sections = with_name_lookups(self.sections, self.inventory)
-        look = partial(collect_boot_facts, timeout_s=bound_s, until=until, sections=sections)
-        answers = gather(
-            {
-                host: partial(look, self.runner, host)
-                for host in (
-                    hosts_with_ssh_login(self.inventory) if self.only is None else self.only
-                )
-            },
-            workers=AT_ONCE,
-            timeout_s=whole_s + GRACE_S,
-        )
-        return {
-            host: unknown_record(HostBootFacts, f"ssh {host}", answer)
-            if isinstance(answer, DriverError)
-            else answer
-            for host, answer in answers.items()
+        read = partial(collect_boot_facts, timeout_s=bound_s, until=until, sections=sections)
+        hosts = hosts_with_ssh_login(self.inventory) if self.only is None else self.only
+        parts = {
+            host: (
+                partial(read, self.runner, host),
+                partial(unknown_record, HostBootFacts, f"ssh {host}"),
+            )
+            for host in hosts
         }
+        return gather_with_fallbacks(parts, workers=AT_ONCE, timeout_s=whole_s + GRACE_S)
 
 
 def collect_boot_facts(
