@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, get_args
 
 from blackstart.drivers.sections import (
     HIDDEN,
@@ -29,18 +29,8 @@ _FAILED, _KILLED = (
     "MESSAGE_ID=fe6faa94e7774663a0da52717891d8ef",
 )
 _FAILURES = (*_JOURNAL, "-o", "short-iso", "-n", "200", _FAILED, _KILLED)
-_CLUSTER_FILE: dict[str, ClusterFile] = {
-    "none": "none",
-    "alone": "alone",
-    "same": "same",
-    "differs": "differs",
-}
-_ENDS: dict[str, LastEnd] = {
-    "ordered": "ordered",
-    "abrupt": "abrupt",
-    "no earlier boot": "no earlier boot",
-    "nothing kept": "nothing kept",
-}
+_CLUSTER_FILE: dict[str, ClusterFile] = {state: state for state in get_args(ClusterFile)}
+_ENDS: dict[str, LastEnd] = {end: end for end in get_args(LastEnd)}
 _SH = ShellScriptFile(__file__)
 _JOURNAL_SEEN = HIDDEN + _SH("journal_seen")
 _LAST_END = _JOURNAL_SEEN + _SH("last_end")
