@@ -156,6 +156,7 @@ def _parse_container(
     sources = [bound.get(item.get("Name", ""), item["Source"]) for item in mounts or ()]
     published = [item["HostIp"] for items in (ports or {}).values() for item in items or ()]
     waits = [item.split(":") for item in (needs or "").split(",")]
+    network_mode, _, network_target = (network or "").partition(":")
     return DockerContainer(
         name=name.lstrip("/"),
         state=state,
@@ -177,9 +178,7 @@ def _parse_container(
         ),
         devices=tuple(sorted({item["PathOnHost"] for item in devices or ()})),
         addresses=tuple(sorted({*published} - _EVERYWHERE)),
-        network_of=(network or "").removeprefix("container:")
-        if _shares_container_network(network)
-        else "",
+        network_of=network_target if network_mode == "container" else "",
         healthy_first=tuple(sorted(item[0] for item in waits if "service_healthy" in item)),
         made_of=made_of or "",
         lead_s=seconds_before_ready(started, ready),
@@ -224,10 +223,6 @@ def _format_published_port(port: str, item: Mapping[str, str]) -> str:
     """Format a published port as ``80/tcp``, prefixed with its address if it has a specific one."""
     where = "" if item["HostIp"] in _EVERYWHERE else f"{item['HostIp']}:"
     return f"{where}{item.get('HostPort', '')}/{port.partition('/')[2] or 'tcp'}"
-
-
-def _shares_container_network(network: str | None) -> bool:
-    return (network or "").startswith("container:")
 
 
 def _parse_compose_definitions(lines: Lines) -> Iterator[ComposeDefinition]:

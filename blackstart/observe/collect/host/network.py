@@ -71,7 +71,7 @@ def parse_interfaces(lines: Sequence[str]) -> tuple[Nic, ...]:
     cards = tuple(
         _parse_interface(item)
         for item in _parse_json_list(lines)
-        if item and _is_not_loopback(item)
+        if item and item["link_type"] != "loopback"
     )
     # A VRRP address is added to a machine that has another address, so a sole address is not one.
     own = [it for card in cards if not card.kind for it in card.addresses if ":" not in it]
@@ -82,7 +82,9 @@ def parse_interfaces(lines: Sequence[str]) -> tuple[Nic, ...]:
 
 def read_loopback(lines: Sequence[str]) -> Lines:
     """Return the addresses that were added to the loopback interface."""
-    loopbacks = (item for item in _parse_json_list(lines) if item and not _is_not_loopback(item))
+    loopbacks = (
+        item for item in _parse_json_list(lines) if item and item["link_type"] == "loopback"
+    )
     found = (address["local"] for item in loopbacks for address in _address_entries(item))
     return tuple(address for address in found if address not in ("127.0.0.1", "::1"))
 
@@ -201,10 +203,6 @@ def _parse_json_list(lines: Sequence[str]) -> list[dict[str, Any]]:
     if not isinstance(found, list):
         raise ValueError(f"expected a JSON list, got {found!r:.40}")
     return found
-
-
-def _is_not_loopback(item: dict[str, Any]) -> bool:
-    return bool(item["link_type"] != "loopback")
 
 
 def _parse_interface(item: dict[str, Any]) -> Nic:
