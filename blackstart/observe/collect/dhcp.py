@@ -10,6 +10,7 @@ import base64
 import shlex
 import zlib
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
@@ -164,14 +165,8 @@ def collect_isc_dhcpd(
         return unknown_record(DhcpFacts, f"ssh {guest}", error)
 
     def configuration_of(lines: Sequence[str]) -> DhcpServerConfig:
-        text = "\n".join([*lines, ""])
-
-        def parse_configuration(files: DhcpConfigFiles) -> DhcpServerConfig:
-            return read_configuration(text, files)
-
-        return parse_with_includes(
-            runner, guest, parse_configuration, root=root, timeout_s=timeout_s
-        )
+        parse = partial(read_configuration, "\n".join([*lines, ""]))
+        return parse_with_includes(runner, guest, parse, root=root, timeout_s=timeout_s)
 
     configuration = _file_as_fact(guest, answers["configuration"], "dhcpd.conf", configuration_of)
     leases = _file_as_fact(guest, answers["leases"], "dhcpd.leases", _unpack_leases)

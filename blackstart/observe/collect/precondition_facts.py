@@ -89,7 +89,8 @@ class GuardFactsCollector:
 
     def newest_file(self, host: str, directory: str) -> Observed[NewestFile]:
         """Find the newest file below a directory, and its age by the host's own clock."""
-        command = f"timeout -k 1 10 sh -c {shlex.quote(_newest_file_script(directory))}"
+        script = _NEWEST.format(directory=shlex.quote(directory))
+        command = f"timeout -k 1 10 sh -c {shlex.quote(script)}"
 
         def read() -> NewestFile:
             result = self.runner.run(host, command, timeout_s=COMMAND_S)
@@ -145,10 +146,6 @@ class GuardFactsCollector:
             for host, guests in hosts.items()
         }
         return _run_in_parallel(calls)
-
-
-def _newest_file_script(directory: str) -> str:
-    return _NEWEST.format(directory=shlex.quote(directory))
 
 
 def _observe_each_host(hosts: Iterable[str], read: Callable[[str], T]) -> Mapping[str, Observed[T]]:
