@@ -20,7 +20,7 @@ from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.probes import icmp, jump, maas
-from blackstart.observe.probes.base import Probe, ProbeResult
+from blackstart.observe.probes.base import Probe
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
 from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
@@ -143,9 +143,9 @@ def _service_probes(
             # Always construct it, because the constructor rejects ssh ports.
             probe: Probe = TcpProbe(f"tcp {name}", full_name, host, port, timeout_s, ssh_ports)
             if host in tunnels:
-                probe = _via_jump_host(
-                    probe, partial(jump.connect_through_tunnel, tunnels[host], port, timeout_s)
-                )
+                request = partial(jump.connect_through_tunnel, tunnels[host], port, timeout_s)
+                jump_timeout_s = timeout_s + jump.ROUND_TRIP_S
+                probe = BlockingProbe(probe.name, full_name, probe.kind, request, jump_timeout_s)
             yield probe
         if service.http is not None:
             # httpx is slow to import.
@@ -158,12 +158,6 @@ def _service_probes(
                 http.tunnel, http.max_rate_hz = tunnel, jump.MAX_RATE_HZ
                 http.timeout_s += jump.ROUND_TRIP_S
             yield http
-
-
-def _via_jump_host(probe: Probe, request: Callable[[], ProbeResult]) -> Probe:
-    """Return a probe of the same name and subject that sends ``request`` through a jump host."""
-    timeout_s = probe.timeout_s + jump.ROUND_TRIP_S
-    return BlockingProbe(probe.name, probe.subject, probe.kind, request, timeout_s)
 
 
 def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
