@@ -357,9 +357,8 @@ class HostStateReader:
             questions = self.outside.choose(inside, blocked_ports(state))
         else:
             questions = self.outside.follow(known, inside)
-        lost = {
-            it.id: known[it.id] for it in questions if it.id in known and _timed_out(known[it.id])
-        }
+        timed_out = {key for key, exchange in known.items() if exchange.answer.error == TIMED_OUT}
+        lost = {request.id: known[request.id] for request in questions if request.id in timed_out}
         questions = [it for it in questions if it.id not in lost]
         return lost | self.outside.send(questions, held, self._request_s, _answered(earlier))
 
@@ -394,10 +393,6 @@ def _questions_to_repeat(baseline: HostState | None) -> list[ServiceProbeRequest
         return None
     answered = (own for own in baseline.answers.value.values() if is_comparable(own.answer))
     return [exchange.question for exchange in answered if not exchange.question.outside]
-
-
-def _timed_out(exchange: ServiceProbeExchange) -> bool:
-    return exchange.answer.error == TIMED_OUT
 
 
 def _answered(state: HostState | None) -> list[str]:
