@@ -44,9 +44,8 @@ def _check_compose_paths(document: Document) -> Iterator[InventoryProblem]:
 
 def _check_compose_service_names(document: Document) -> Iterator[InventoryProblem]:
     for name, project in entries(document, "compose"):
-        services = project.get("services")
-        for index, service in enumerate(services if isinstance(services, list) else ()):
-            if isinstance(service, str) and not re.fullmatch(SERVICE_NAME, service):
+        for index, service in string_items(project, "services"):
+            if not re.fullmatch(SERVICE_NAME, service):
                 what = f"{service!r} is not the name of a Compose service"
                 remedy = "write it as `docker compose config --services` prints it, one per entry"
                 yield InventoryProblem(("compose", name, "services", index), what, remedy)

@@ -236,10 +236,7 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[InventoryProbl
         return
     declared = {name.rstrip(".").lower(): body for name, body in entries(document, "dns", "names")}
     for guest, body in entries(document, "guests"):
-        names = body.get("names")
-        for index, name in enumerate(names if isinstance(names, list) else []):
-            if not isinstance(name, str):
-                continue
+        for index, name in string_items(body, "names"):
             path: Path = ("guests", guest, "names", index)
             known = declared.get(name.rstrip(".").lower())
             if known is None:
@@ -298,9 +295,9 @@ def _check_ssh_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
 
 def _check_k3s_servers_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report k3s servers that are given by name but are not declared guests."""
-    guests, servers = section(document, "guests"), section(document, "k3s").get("servers")
-    for index, server in enumerate(servers if isinstance(servers, list) else []):
-        named = isinstance(server, str) and not {".", ":"} & set(server)
+    guests = section(document, "guests")
+    for index, server in string_items(section(document, "k3s"), "servers"):
+        named = not {".", ":"} & set(server)
         if named and server not in guests:
             remedy = f"{did_you_mean(server, guests)}, or write its endpoint as 192.0.2.71:6443"
             yield InventoryProblem(
@@ -330,9 +327,8 @@ def _check_virtual_address_holders_exist(document: Document) -> Iterator[Invento
     """Report holders of a virtual address that are not declared nodes or guests."""
     known = [*section(document, "nodes"), *section(document, "guests")]
     for name, body in entries(document, "virtual_addresses"):
-        holders = body.get("held_by")
-        for index, holder in enumerate(holders if isinstance(holders, list) else []):
-            if isinstance(holder, str) and holder not in known:
+        for index, holder in string_items(body, "held_by"):
+            if holder not in known:
                 what = f"there is no node or guest '{holder}'"
                 path: Path = ("virtual_addresses", name, "held_by", index)
                 yield InventoryProblem(path, what, did_you_mean(holder, known))
@@ -347,9 +343,8 @@ def _check_never_down_members_are_probed(document: Document) -> Iterator[Invento
     watched |= {f"service/{name}" for name in section(document, "services")}
     watched |= {f"mount/{name}" for name in section(document, "mounts")}
     for name, group in entries(document, "never_down"):
-        members = group.get("any_of")
-        for index, member in enumerate(members if isinstance(members, list) else []):
-            if isinstance(member, str) and member not in watched:
+        for index, member in string_items(group, "any_of"):
+            if member not in watched:
                 what = (
                     f"the never_down group {name} names '{member}', which is not declared "
                     "and so not probed"
