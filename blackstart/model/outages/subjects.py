@@ -123,6 +123,7 @@ def subjects_of(inventory: Inventory) -> tuple[ProbeTargetTreeNode, ...]:
     served += [("dhcp", name, server.budget) for name, server in inventory.dhcp.items()]
     served += [("maas", "api", maas_budget_s(inventory))] if inventory.maas is not None else []
     served += [("service", name, service.budget) for name, service in inventory.services.items()]
+    served += [("mount", name, mount.budget) for name, mount in mounts_to_probe(inventory).items()]
     found += [
         ProbeTargetTreeNode(
             name=subject(kind, name),
@@ -130,14 +131,6 @@ def subjects_of(inventory: Inventory) -> tuple[ProbeTargetTreeNode, ...]:
             budget_s=budget_s,
         )
         for kind, name, budget_s in served
-    ]
-    found += [
-        ProbeTargetTreeNode(
-            name=subject("mount", name),
-            under=parent_of(subject("mount", name)),
-            budget_s=mount.budget,
-        )
-        for name, mount in mounts_to_probe(inventory).items()
     ]
     return tuple(found)
 
