@@ -119,7 +119,7 @@ class MaasDriver:
 
     def controllers(self) -> tuple[MaasRackController, ...]:
         """Return the rack controllers with their services. Raises ``DriverError``."""
-        return self._get_and_parse(RACKS, responses.parse_rack_controllers)
+        return responses.parse_rack_controllers(self._api.get(RACKS))
 
     def start_import(self) -> None:
         """Start an import of boot images. Raises ``DriverError``.
@@ -162,10 +162,10 @@ class MaasDriver:
         return {
             HELD: lambda: self._fetch_reservations(version),
             NODES: self._fetch_nodes,
-            SUBNETS: lambda: self._get_and_parse(SUBNETS, responses.parse_subnets),
+            SUBNETS: lambda: responses.parse_subnets(ask(SUBNETS)),
             RANGES: self._fetch_dynamic_ranges,
             DNS: lambda: responses.parse_dns_records(ask("dnsresources/", all="true")),
-            DOMAINS: lambda: self._get_and_parse(DOMAINS, responses.parse_domains),
+            DOMAINS: lambda: responses.parse_domains(ask(DOMAINS)),
             RACKS: self.controllers,
             IMAGES: self._fetch_images,
             IMPORTING: self.is_importing,
@@ -179,9 +179,6 @@ class MaasDriver:
         return responses.parse_events(
             self._api.get("events/", op="query", level="DEBUG", limit=EVENTS)
         )
-
-    def _get_and_parse(self, path: str, read: Callable[[Any], T]) -> T:
-        return read(self._api.get(path))
 
     def _fetch_reservations(self, version: Observed[MaasVersion]) -> tuple[MaasIpReservation, ...]:
         """Fetch all kinds of address reservation, and fail if any of the lists fails.
@@ -204,25 +201,23 @@ class MaasDriver:
         return responses.parse_reserved_ips(answer, f"maas GET {RESERVED_IPS}")
 
     def _fetch_nodes(self) -> tuple[MaasNode, ...]:
-        return self._get_and_parse("machines/", responses.parse_machines) + self._get_and_parse(
-            "devices/", responses.parse_devices
-        )
+        machines = responses.parse_machines(self._api.get("machines/"))
+        return machines + responses.parse_devices(self._api.get("devices/"))
 
     def _fetch_dynamic_ranges(self) -> tuple[MaasDynamicRange, ...]:
         """Fetch the dynamic ranges of every subnet."""
         return tuple(
             found
-            for subnet in self._get_and_parse(SUBNETS, responses.parse_subnets)
+            for subnet in responses.parse_subnets(self._api.get(SUBNETS))
             for found in responses.parse_dynamic_ranges(
                 subnet.id, self._api.get(f"subnets/{subnet.id}/", op="reserved_ip_ranges")
             )
         )
 
     def _fetch_images(self) -> tuple[MaasBootImage, ...]:
-        ids = self._get_and_parse("boot-resources/", responses.parse_image_ids)
+        ids = responses.parse_image_ids(self._api.get("boot-resources/"))
         return tuple(
-            self._get_and_parse(f"boot-resources/{number}/", responses.parse_image)
-            for number in ids
+            responses.parse_image(self._api.get(f"boot-resources/{number}/")) for number in ids
         )
 
 

@@ -14,6 +14,7 @@ import re
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Literal, Protocol, TypeVar
 
 from blackstart.drivers.base import Clock
@@ -247,7 +248,7 @@ class ProxmoxGuestDriver:
         """Read the facts of every declared guest in parallel, within about 40 s."""
         reader = ProxmoxGuestReader(self._api)
         readings = gather(
-            {name: _deferred_read(reader, guest) for name, guest in self._guests.items()},
+            {name: partial(reader.read, guest) for name, guest in self._guests.items()},
             workers=workers_for(self._api, WORKERS),
             timeout_s=OBSERVE_S,
         )
@@ -354,7 +355,3 @@ class ProxmoxGuestDriver:
         except (Unreachable, TimedOut):
             return None  # the task continues while its node is briefly unreachable
         return str(task.get("exitstatus")) if task.get("status") == "stopped" else None
-
-
-def _deferred_read(reader: ProxmoxGuestReader, guest: Guest) -> Callable[[], GuestFacts]:
-    return lambda: reader.read(guest)
