@@ -14,7 +14,6 @@ from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedProbeRunner
 from blackstart.practice.simulation.snapshot import snapshot
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.fault_families import CASES, fault_of, shared_site
@@ -73,8 +72,8 @@ def without_k1(world: SimulatedSiteState) -> SiteDrivers:
         asked = {name: it for name, it in seen.dns_answers.items() if "k1" not in name}
         return seen.model_copy(update={"guests": known, "dns_answers": asked})
 
-    site = replace(site_of(world), inventory=inventory, facts=facts)
-    return replace(site, probes=lambda: SimulatedProbeRunner(world, frozenset({"guest/k1"})))
+    world.lies.blind |= {"guest/k1"}
+    return replace(site_of(world), inventory=inventory, facts=facts)
 
 
 @pytest.mark.parametrize("returns", [True, False])

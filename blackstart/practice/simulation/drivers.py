@@ -191,14 +191,12 @@ class SimulatedProbeRunner:
     """Probes that sample the simulated site at every tick of its clock."""
 
     world: SimulatedSiteState
-    blind: frozenset[str] = frozenset()
     _samples: dict[str, list[ProbeSample]] = field(default_factory=dict)
     _held_since: dict[str, float | None] = field(default_factory=dict)
 
     def start(self) -> None:
         names = [item.name for item in subjects_of(self.world.inventory)]
-        blind = self.blind | self.world.lies.blind
-        self._samples = {name: [] for name in names if name not in blind}
+        self._samples = {name: [] for name in names if name not in self.world.lies.blind}
         self.world.clock.on_tick.append(self._sample_all)
 
     def _sample_all(self) -> None:
@@ -394,10 +392,8 @@ def simulated_backups(world: SimulatedSiteState) -> dict[str, Observed[tuple[Pro
     return {"simulation/nas": Observed(source="simulation", value=(other, *found))}
 
 
-def simulated_site(
-    world: SimulatedSiteState, *, blind: frozenset[str] = frozenset()
-) -> SiteDrivers:
-    """Build a ``SiteDrivers`` with simulated drivers; the subjects in ``blind`` get no probe."""
+def simulated_site(world: SimulatedSiteState) -> SiteDrivers:
+    """Build a ``SiteDrivers`` with simulated drivers."""
     inventory = world.inventory
     world.run = SimulatedShell(world).run
     switches = [
@@ -416,7 +412,7 @@ def simulated_site(
         names=NullDnsResolver(),
         certificates=NullCertificateReader(),
         facts=lambda: snapshot(world),
-        probes=lambda: SimulatedProbeRunner(world, blind),
+        probes=lambda: SimulatedProbeRunner(world),
         leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadManTimers(world),
         circumstances=SimulatedGuardFacts.for_healthy_site(inventory),

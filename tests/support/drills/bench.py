@@ -30,7 +30,6 @@ class Bench:
     world: SimulatedSiteState
     plan_only: bool = False
     armed: str | None = "lab"
-    blind: frozenset[str] = frozenset()
     watcher: Watcher = field(default_factory=Watcher)
 
     def drill(self) -> Drill:
@@ -43,7 +42,7 @@ class Bench:
             leases=self.root / "leases",
             plan_only=self.plan_only,
         )
-        return Drill(site_of(self.world, blind=self.blind), terms, self.watcher)
+        return Drill(site_of(self.world), terms, self.watcher)
 
     def run(self, fault: RebootFault) -> None:
         drill = self.drill()

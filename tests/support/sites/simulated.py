@@ -12,11 +12,11 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.guest_copies import ShellWithCopies
 
 
-def site_of(world: SimulatedSiteState, *, blind: frozenset[str] = frozenset()) -> SiteDrivers:
+def site_of(world: SimulatedSiteState) -> SiteDrivers:
     """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
     takes orders as the rack's does."""
     ups = SimulatedUps(world) if world.inventory.supplies else None
-    site = replace(simulated_site(world, blind=blind), simulated=False, ups=ups)
+    site = replace(simulated_site(world), simulated=False, ups=ups)
     world.run = ShellWithCopies(world).run
     return site
 

@@ -163,7 +163,8 @@ def test_drill_is_refused_when_a_guest_is_already_down_before_the_fault(tmp_path
 
 
 def test_drill_is_unproven_when_a_guest_was_not_probed(tmp_path: Path) -> None:
-    bench = Bench(tmp_path, SimulatedSiteState(small_site()), blind=frozenset({"guest/box"}))
+    failures = SimulatedFailures(blind=frozenset({"guest/box"}))
+    bench = Bench(tmp_path, SimulatedSiteState(small_site(), failures))
     with pytest.raises(DrillUnproven, match=r"guests-boot \[box\]"):
         bench.run(reboot("a1"))
 

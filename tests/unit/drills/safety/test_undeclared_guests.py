@@ -25,7 +25,7 @@ from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.practice.simulation.drivers import SimulatedCommandRunner, SimulatedProbeRunner
+from blackstart.practice.simulation.drivers import SimulatedCommandRunner
 from blackstart.practice.simulation.snapshot import snapshot
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.reports.drill.terminal import BriefProgressPrinter
@@ -55,8 +55,8 @@ def seen_by(world: SimulatedSiteState, inventory: Inventory) -> SiteDrivers:
         names = {name: it for name, it in whole.dns_answers.items() if "k1" not in name}
         return whole.model_copy(update={"guests": guests, "dns_answers": names})
 
-    site = replace(site_of(world), inventory=inventory, facts=facts)
-    return replace(site, probes=lambda: SimulatedProbeRunner(world, frozenset({"guest/k1"})))
+    world.lies.blind |= {"guest/k1"}
+    return replace(site_of(world), inventory=inventory, facts=facts)
 
 
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
