@@ -46,7 +46,7 @@ class FaultEnding(Enum):
         return self in (FaultEnding.COMPLETED, FaultEnding.ASSERTION_FAILED)
 
 
-@dataclass
+@dataclass(repr=False)
 class DrillContext:
     """The inputs of one drill, and what has happened so far. Times are on ``clock``."""
 

@@ -19,7 +19,6 @@ from blackstart.drills.engine.clock import (
     NeverDownAbortCondition,
 )
 from blackstart.drills.engine.context import DrillComponent, DrillContext, FaultEnding
-from blackstart.drills.engine.deadman_arming import arm_deadman
 from blackstart.drills.engine.duration_limit import FaultDurationLimit
 from blackstart.drills.engine.fault_proofs import FaultProofRecorder
 from blackstart.drills.engine.judging import (
@@ -48,11 +47,13 @@ from blackstart.drills.faults.restore.judge import (
 )
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import Invariant
+from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import normal_timeouts
 from blackstart.runtime.invocation import blackstart_command
@@ -411,3 +412,26 @@ class DrillExecutor(DrillComponent):
             self.log.note_traceback(self._errors[0])
             self.log.record_judgement(judgement)
             del self._errors[0]
+
+
+def arm_deadman(drill: DrillContext, plan: FaultPlan, stack: ExitStack) -> Condition:
+    """Arm the timer, renew it until ``stack`` closes, and return a check for its firing."""
+    site = drill.site
+    deadman = plan.deadman
+    assert deadman is not None
+    drill.log.write("deadman.arming", id=deadman.id, host=deadman.host)
+    # The timer would retry forever an action for another host, such as a stopped guest.
+    actions = [action for action in plan.undo if action.on(deadman.host) == deadman.host]
+    site.deadmen.arm(deadman, actions)
+    drill.log.write("deadman.armed", id=deadman.id, lease_s=deadman.lease_s)
+    renewal = DeadManTimerRenewer(site.deadmen, deadman, drill.clock.inner, drill.clock.is_hung)
+    stack.enter_context(site.every(renewal.period_s, renewal.renew))
+    stack.enter_context(site.every(RETRY_S, renewal.retry))
+
+    def abort_if_fired() -> DrillAborted | None:
+        trouble = renewal.trouble()
+        return (
+            DrillAborted(EngineVerdictReason.DEAD_MAN, deadman.host, trouble) if trouble else None
+        )
+
+    return abort_if_fired
