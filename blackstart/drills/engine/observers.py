@@ -14,7 +14,7 @@ from blackstart.model.values.durations import format_duration
 
 
 @dataclass
-class ProgressPrinter:
+class ProgressPrinter(DrillObserver):
     """Prints each phase and message of a drill, with the elapsed time."""
 
     clock: Clock
@@ -45,20 +45,11 @@ class ProgressPrinter:
 
 
 @dataclass(frozen=True)
-class UncapturedOutputObserver:
+class UncapturedOutputObserver(DrillObserver):
     """Forwards only ``drill_end`` to another observer, with pytest's output capture suspended."""
 
     inner: DrillObserver
     uncaptured: Callable[[], AbstractContextManager[None]]
-
-    def phase_begin(self, phase: str, detail: str) -> None:
-        """Do nothing; ``ProgressPrinter`` prints the start of a phase."""
-
-    def phase_end(self, phase: str, detail: str) -> None:
-        """Do nothing; ``ProgressPrinter`` prints the end of a phase."""
-
-    def note(self, text: str) -> None:
-        """Do nothing; ``ProgressPrinter`` prints messages."""
 
     def drill_end(self, directory: Path) -> None:
         """Notify the wrapped observer with output capture suspended."""
@@ -67,7 +58,7 @@ class UncapturedOutputObserver:
 
 
 @dataclass(frozen=True)
-class CompositeDrillObserver:
+class CompositeDrillObserver(DrillObserver):
     """Forwards every event to several observers; an error in one does not affect the others.
 
     After all observers were called, their errors are raised as an ``ExceptionGroup``.

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain, count
 from pathlib import Path
-from typing import Any, Final, Literal, Protocol
+from typing import Any, Final, Literal
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.model.faults.parameters import Value
@@ -72,8 +72,8 @@ class ProgressMessage(str):
         return text if isinstance(text, ProgressMessage) else cls(text)
 
 
-class DrillObserver(Protocol):
-    """Receives a drill's progress events, for example to print them or to add them to a report."""
+class DrillObserver:
+    """Receives a drill's progress events, and ignores those whose method is not overridden."""
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Handle the start of a drill phase."""

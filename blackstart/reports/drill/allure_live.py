@@ -15,7 +15,7 @@ import allure_commons
 import pytest
 from allure_commons.model2 import TestResult
 
-from blackstart.drills.safety.options import ProgressMessage
+from blackstart.drills.safety.options import DrillObserver, ProgressMessage
 from blackstart.drills.safety.scenario_id import function_of
 from blackstart.errors import BlackstartError
 from blackstart.model.results.questions import TITLES
@@ -63,7 +63,7 @@ _QUESTIONS_FIRST = _SummaryStepsFirstPlugin()
 
 
 @dataclass
-class AllureObserver:
+class AllureObserver(DrillObserver):
     """A drill observer that adds steps and attachments to the running test's Allure result."""
 
     _open: list[AbstractContextManager[None]] = field(default_factory=list)

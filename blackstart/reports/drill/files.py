@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+from blackstart.drills.safety.options import DrillObserver
 from blackstart.errors import missing_dependency_error
 from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
@@ -45,19 +46,10 @@ def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class EvidenceFileWriter:
+class EvidenceFileWriter(DrillObserver):
     """A drill observer that writes the summary and, with ``pictures``, the slow-to-draw charts."""
 
     pictures: bool = True
-
-    def phase_begin(self, phase: str, detail: str) -> None:
-        """Do nothing; the journal records the start of each phase."""
-
-    def phase_end(self, phase: str, detail: str) -> None:
-        """Do nothing; the journal records the end of each phase."""
-
-    def note(self, text: str) -> None:
-        """Do nothing; the journal records each note."""
 
     def drill_end(self, directory: Path) -> None:
         """Write the drill's files. Errors propagate, because a drill without them must not pass."""

@@ -18,7 +18,7 @@ from rich.console import Console
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drills.invariants.failover import NAME as FAILOVER
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
@@ -419,19 +419,10 @@ def _repeated_refusals(summary: DrillSummary, reported: frozenset[str]) -> Itera
 
 
 @dataclass(frozen=True)
-class DrillSummaryPrinter:
+class DrillSummaryPrinter(DrillObserver):
     """A drill observer that prints the full result at the end of each drill."""
 
     console: Console
-
-    def phase_begin(self, phase: str, detail: str) -> None:
-        """Ignore the start of a phase."""
-
-    def phase_end(self, phase: str, detail: str) -> None:
-        """Ignore the end of a phase."""
-
-    def note(self, text: str) -> None:
-        """Ignore a progress message."""
 
     def drill_end(self, directory: Path) -> None:
         """Print the result. An unreadable journal is reported and raises no error."""
@@ -475,7 +466,7 @@ _ALWAYS_SHOWN = (
 
 
 @dataclass
-class BriefProgressPrinter:
+class BriefProgressPrinter(DrillObserver):
     """A drill observer that prints one line for each phase, and a short result.
 
     - ``now``: a monotonic clock.
@@ -559,7 +550,7 @@ class BriefProgressPrinter:
 
 
 @dataclass
-class FaultPlanPrinter:
+class FaultPlanPrinter(DrillObserver):
     """A drill observer for ``--plan``: writes the fault, its impact, and each guard's answer."""
 
     write: Callable[[str], None]
@@ -570,9 +561,6 @@ class FaultPlanPrinter:
         """Write the faults that are planned."""
         if phase == "guard":
             self.write(format_line("fault", detail))
-
-    def phase_end(self, phase: str, detail: str) -> None:
-        """Ignore the end of a phase."""
 
     def note(self, text: str) -> None:
         """Write a detail of the plan; refusals and the forecast follow at the end."""
