@@ -5,15 +5,16 @@ All reads share one deadline, and each round repeats those that are still pendin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drills.engine.dhcp_offers import DhcpOfferPoller
 from blackstart.drills.engine.ipv6_records import Ipv6RecordPoller
 from blackstart.drills.engine.undeclared import wait_for_undeclared, with_undeclared_guests_after
+from blackstart.drills.invariants.dhcp_offers_work import changes_by_server
 from blackstart.drills.invariants.nothing_else_changed import comparable_facts, is_start_of_guest
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import Deadline, poll_until
+from blackstart.model.network.dhcp_offer import DhcpOffer
 from blackstart.model.snapshots.differences import FactDifference, compare
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_time_left
@@ -22,6 +23,44 @@ from blackstart.observe.collect.maas_names import MaasNamePoller
 
 POLL_S = 2.0
 MAX_LISTED = 6
+
+
+@dataclass
+class DhcpOfferPoller:
+    """Tests changed offers, and repeats the test of a name server or router that fell silent."""
+
+    site: SiteDrivers
+    before: SiteFacts
+    is_pending: bool = True
+    _received: Mapping[str, DhcpOffer] | None = None
+    _tested: dict[str, DhcpOffer] = field(default_factory=dict)
+    _pending_servers: list[str] = field(default_factory=list)
+
+    def poll(self, after: SiteFacts) -> SiteFacts:
+        """Run the tests that are due, and return ``after`` with the tested offers."""
+        tester = self.site.offer_tester
+        if tester is None:
+            self.is_pending = False
+            return after
+        earlier = self.before.dhcp_offer_details
+        if after.dhcp_offer_details != self._received:
+            self._received = after.dhcp_offer_details
+            self._tested = {
+                server: tester.test_change(earlier.get(server, offer), offer)
+                for server, offer in self._received.items()
+            }
+        else:
+            for server in self._pending_servers:
+                self._tested[server] = tester.retest(earlier[server], self._tested[server])
+        after = after.model_copy(update={"dhcp_offer_details": dict(self._tested)})
+        changes = changes_by_server(self.site.inventory, self.before, after)
+        self._pending_servers = [
+            server for server in changes if any(change.is_same_value for change in changes[server])
+        ]
+        self.is_pending = bool(self._pending_servers)
+        return after
+
+
 Poller = Ipv6RecordPoller | MaasNamePoller | DhcpOfferPoller
 POLLERS: tuple[type[Poller], ...] = (Ipv6RecordPoller, MaasNamePoller, DhcpOfferPoller)
 """The reads that a snapshot of the site omits."""
