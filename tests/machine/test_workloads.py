@@ -27,7 +27,7 @@ PAGE = (ROOT / "docs/how-to/workloads.md").read_text()
 EXAMPLES = re.findall(r"(?s)```python\n(.*?)```", PAGE)
 POSTGRES = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
 SHOP = """\
-import http.server, secrets, sys, urllib.parse
+import http.server, secrets, sys, time, urllib.parse
 SESSIONS = sys.argv[1]
 open(SESSIONS, "a").close()
 
@@ -35,6 +35,8 @@ class Shop(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         form = urllib.parse.parse_qs(self.rfile.read(int(self.headers["Content-Length"])).decode())
         print(file=open("/var/lib/logins", "a"))
+        if form["password"] == ["open-sesame"]:
+            time.sleep(1.5)  # longer than the interval, so that the second request overlaps
         session = secrets.token_hex()
         print(session, file=open(SESSIONS, "a"))
         self.send_response(303 if form["password"] == ["open-sesame"] else 401)
