@@ -59,7 +59,7 @@ class FaultProofRecorder(DrillComponent):
             log.write("fault.stopped", **names, stop_s=proof.stop_s)
 
     def prove_lasted(self) -> bool:
-        """Return whether the fault is proven to be still active; one that ends by itself is not."""
+        """Prove that the fault is still active. Return false if it is not, or ends by itself."""
         fault = self.drill.fault
         plan = self.drill.plan
         site = replace(self.site, clock=SingleRetryClock(self.drill.clock))

@@ -84,7 +84,7 @@ def wait_for_hosts(drill: DrillContext) -> Recovery:
     if listener is not None:
         listener.start()
     try:
-        drill.hosts.wait_until_back(deadlines, wait_reporter(drill.clock, drill.log.note))
+        drill.hosts.wait_until_back(deadlines, wait_reporter(drill.clock, drill.log.waiting))
         is_listening_valid = not drill.hosts.has_waited
     finally:
         if listener is not None and not is_listening_valid:
@@ -109,7 +109,7 @@ def collect_evidence(drill: DrillContext) -> DrillEvidence:
     settling = SettleWaiter(
         replace(drill.site, inventory=inventory),
         drill.before,
-        wait_reporter(drill.clock, drill.log.note),
+        wait_reporter(drill.clock, drill.log.waiting),
         compared_guests(records),
         compared_hosts,
         POLLERS if drill.ending.awaits_recovery else (),

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol, runtime_checkable
 
-from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import Clock
 
 EVERY_S = 30.0
@@ -50,6 +49,4 @@ class MessageThrottle:
 def wait_reporter(clock: Clock, show: Callable[[str], None]) -> Callable[[str], None]:
     """Return a function that shows what a wait is for, at once and then at intervals."""
     remind = MessageThrottle(clock, show, at_once=True)
-    return lambda subject: remind(
-        ProgressMessage(f"still waiting for {subject}", ProgressMessageKind.WAITING)
-    )
+    return lambda subject: remind(f"still waiting for {subject}")

@@ -27,20 +27,23 @@ MAX_LISTED = 6
 
 @dataclass
 class DhcpOfferPoller:
-    """Tests changed offers, and repeats the test of a name server or router that fell silent."""
+    """Checks the name servers and routers in each DHCP offer, until they respond as before."""
 
     site: SiteDrivers
     before: SiteFacts
-    is_pending: bool = True
     _received: Mapping[str, DhcpOffer] | None = None
     _tested: dict[str, DhcpOffer] = field(default_factory=dict)
     _pending_servers: list[str] = field(default_factory=list)
 
+    @property
+    def is_pending(self) -> bool:
+        """Whether an offered name server or router has not responded again yet."""
+        return bool(self._pending_servers)
+
     def poll(self, after: SiteFacts) -> SiteFacts:
-        """Run the tests that are due, and return ``after`` with the tested offers."""
+        """Check the new and the pending offers, and return ``after`` with the results."""
         tester = self.site.offer_tester
         if tester is None:
-            self.is_pending = False
             return after
         earlier = self.before.dhcp_offer_details
         if after.dhcp_offer_details != self._received:
@@ -57,13 +60,12 @@ class DhcpOfferPoller:
         self._pending_servers = [
             server for server in changes if any(change.is_same_value for change in changes[server])
         ]
-        self.is_pending = bool(self._pending_servers)
         return after
 
 
 Poller = Ipv6RecordPoller | MaasNamePoller | DhcpOfferPoller
 POLLERS: tuple[type[Poller], ...] = (Ipv6RecordPoller, MaasNamePoller, DhcpOfferPoller)
-"""The reads that a snapshot of the site omits."""
+"""The queries that ``site.facts()`` does not make."""
 
 
 @dataclass

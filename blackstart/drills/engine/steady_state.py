@@ -67,7 +67,8 @@ class ProbeRecording:
         """Stop the probes and save their samples. Later calls do nothing."""
         if self.stopped or not self.started:
             return
-        self.stopped, self.series = True, self.session.stop()
+        self.series = self.session.stop()
+        self.stopped = True
         self.save()
 
     def save(self, others: Sequence[ProbeSeries] = ()) -> None:

@@ -82,14 +82,14 @@ class PowerLossObserver:
         if self._is_off(host):
             return self._handle_still_off(host, passed)
         before = self.plan.state_before["boot_id"][host]
-        seen = try_read_boot(self.site, host)
-        if seen is None:
+        boot = try_read_boot(self.site, host)
+        if boot is None:
             return None
-        if seen.boot_id != before:
+        if boot.boot_id != before:
             off = "seen off" if host in self._was_off else "not seen off"
             by = self._describe_power_on_source(host)
             self._confirmed[host] = (
-                f"{host}: {off}, switched on by {by}, boot ID {before} became {seen.boot_id}"
+                f"{host}: {off}, switched on by {by}, boot ID {before} became {boot.boot_id}"
             )
         elif host in self._was_off:
             return (

@@ -187,10 +187,11 @@ class OutletPowerCutter:
 def _require_same_device(outlet: PowerOutletState, plan: FaultPlan) -> None:
     """Raise ``DriverError`` unless the switch responds and is the one that the guards approved."""
     if isinstance(outlet.control, PowerOutletDriver):
-        planned, found = plan.power_switches[outlet.node], outlet.control.outlet_identity()
-        if found != planned:
+        planned_id = plan.power_switches[outlet.node]
+        current_id = outlet.control.outlet_identity()
+        if current_id != planned_id:
             raise Rejected(
-                f"{outlet.label} is now {found}, but was {planned} when the drill was "
+                f"{outlet.label} is now {current_id}, but was {planned_id} when the drill was "
                 "planned, so it is a different device"
             )
 

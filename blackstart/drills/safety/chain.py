@@ -39,7 +39,7 @@ def numbered_drills(drills: Path, site: str) -> Iterator[tuple[Path, DrillHashCh
         with suppress(KeyError, TypeError):  # the journal has no link
             if str(begin["site"]) == site:
                 links.append((journal.parent, DrillHashChainLink(**begin["chain"])))
-    yield from sorted(links, key=lambda item: item[1].number)
+    yield from sorted(links, key=lambda entry: entry[1].number)
 
 
 def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:

@@ -77,5 +77,5 @@ def format_addresses(addresses: Iterable[str]) -> str:
 
 def addresses_of_mac(interfaces: Mapping[str, Iterable[str]], mac: str) -> tuple[str, ...]:
     """Return the addresses of the NIC with this lower-case MAC address, without their prefixes."""
-    addresses = [item for key, items in interfaces.items() if key.lower() == mac for item in items]
-    return tuple(address.partition("/")[0] for address in addresses)
+    matches = (addresses for nic_mac, addresses in interfaces.items() if nic_mac.lower() == mac)
+    return tuple(address.partition("/")[0] for addresses in matches for address in addresses)

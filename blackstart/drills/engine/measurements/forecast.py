@@ -61,7 +61,7 @@ class ForecastRecorder(Measurement):
             self.log.note(ProgressMessage(line, ProgressMessageKind.FORECAST_DETAIL))
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
-        """Note that the drill was measured completely. The score needs all other judgements."""
+        """Allow ``close`` to score the forecast, which never affects the verdict."""
         self._is_judged = True
         return ()
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.engine.settling import SettleWaiter
 from blackstart.drills.engine.undeclared import (
@@ -186,7 +187,8 @@ class TestAfterwards:
         site, said = told(a1="", a2="qm 999\n"), []
         site = replace(site, guests=still_starting, facts=lambda: SiteFacts(taken_at=9.0))
         printer = BriefProgressPrinter(site.clock.monotonic, said.append)
-        SettleWaiter(site, self.BEFORE, wait_reporter(site.clock, printer.note)).run()
+        log = DrillLogWriter(None, printer, None)
+        SettleWaiter(site, self.BEFORE, wait_reporter(site.clock, log.waiting)).run()
         assert said[0].endswith("undeclared guests to start again (not in the inventory): a2/998")
         assert 10 <= len(said) <= 13, "a line every 30 s"
         assert all("a2/998" in line and "999" not in line for line in said)
