@@ -19,7 +19,6 @@ from blackstart.drills.safety.host_lease import running_drill_notice
 from blackstart.drivers.base import (
     CommandRunner,
     FactsSource,
-    K3sClientProtocol,
     PowerControl,
     ProbeRunnerProtocol,
     SiteDrivers,
@@ -137,6 +136,7 @@ def connect(
             DhcpOfferScanner(), {server.interface for server in inventory.dhcp.values()}
         )
         offer_tester = DhcpOfferTester(inventory, names, LocalLink())
+        k3s = _connect_k3s(inventory, references, stack)
         facts: FactsSource = SiteFactsCollector(
             inventory=inventory,
             clock=clock,
@@ -150,7 +150,7 @@ def connect(
                 for name, declared in inventory.certificates.items()
             },
             offers=offers,
-            k3s=_connect_k3s(inventory, references, stack),
+            k3s=k3s,
             maas=maas,
             reachability=reachability,
             census=census,
@@ -207,6 +207,7 @@ def connect(
             background_runner=background_runner,
             stream=over_ssh.stream,
             drill_notice=drill_notice,
+            kubernetes_boot_id=partial(_read_kubernetes_boot_id, inventory, k3s),
             locate_guests=cluster.locate_guests if cluster else None,
         )
 
@@ -294,7 +295,7 @@ def _ssh_connection_tests(
 
 def _connect_k3s(
     inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
-) -> K3sClientProtocol | None:
+) -> K3sClient | None:
     declared = inventory.k3s
     if declared is None:
         return None
@@ -319,10 +320,15 @@ def _connect_k3s(
 
 
 def _k3s_endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
-    guest = inventory.guests.get(server)
-    if guest is not None:
-        return str(guest.address), K3S_PORT
+    machine = inventory.guests.get(server) or inventory.nodes.get(server)
+    if machine is not None:
+        return str(machine.address), K3S_PORT
     return endpoint_parts(server)
+
+
+def _read_kubernetes_boot_id(inventory: Inventory, api: K3sClient | None, name: str) -> str | None:
+    machine = inventory.guests.get(name) or inventory.nodes[name]
+    return api.boot_id(name, str(machine.address)) if api is not None else None
 
 
 def _connect_maas(

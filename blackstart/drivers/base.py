@@ -602,6 +602,12 @@ class SiteDrivers:
     """
     drill_notice: str = ""
     """A line that names a drill that was running when the checks connected, if there was one."""
+    kubernetes_boot_id: Callable[[str], str | None] = lambda _machine: None
+    """Returns the boot ID of the Kubernetes Node of a declared node or guest.
+
+    It is ``None`` without ``k3s:`` or without such a Node. Raises ``DriverError`` while the API
+    is unavailable.
+    """
 
     @property
     def kind(self) -> SiteKind:

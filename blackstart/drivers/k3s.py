@@ -118,6 +118,21 @@ class K3sClient:
         """
         return self._get_from_any_server("/api/v1/nodes", _parse_nodes)
 
+    def boot_id(self, name: str, address: str) -> str | None:
+        """Return the boot ID of the Node with this address, or else with this name.
+
+        It is ``None`` if there is no such Node. After a reboot, the API has the old ID until the
+        kubelet has reported. Raises the same errors as ``nodes``.
+        """
+        nodes = self._get_from_any_server("/api/v1/nodes", _parse_node_resources)
+        matches = [node for node in nodes if address in node.addresses()]
+        matches = matches or [node for node in nodes if node.metadata.name == name]
+        if not matches:
+            return None
+        # A renamed machine leaves its old Node behind, with the same address.
+        newest = max(matches, key=lambda node: node.metadata.created)
+        return (newest.status.node_info.boot_id or None) if newest.status else None
+
     def failing(self, server: str) -> tuple[str, ...]:
         """Return the ``/readyz`` checks that a server fails; the result is empty if it is ready.
 
@@ -235,7 +250,12 @@ class _K3sNodeAddress(BaseModel):
     address: str
 
 
+class _K3sNodeInfo(BaseModel):
+    boot_id: str = Field(default="", alias="bootID")
+
+
 class _K3sNodeStatus(BaseModel):
+    node_info: _K3sNodeInfo = Field(default_factory=_K3sNodeInfo, alias="nodeInfo")
     conditions: tuple[_K3sNodeCondition, ...] | None = None
     addresses: tuple[_K3sNodeAddress, ...] | None = None
 
@@ -243,6 +263,7 @@ class _K3sNodeStatus(BaseModel):
 class _K3sNodeMetadata(BaseModel):
     name: str = Field(min_length=1)
     labels: dict[str, str] | None = None
+    created: str = Field(default="", alias="creationTimestamp")
 
 
 class _K3sNodeSpec(BaseModel):
@@ -254,6 +275,10 @@ class _K3sNodeResource(BaseModel):
     spec: _K3sNodeSpec | None = None
     status: _K3sNodeStatus | None = None
 
+    def addresses(self) -> set[str]:
+        entries = (self.status.addresses if self.status else None) or ()
+        return {entry.address for entry in entries}
+
 
 class _K3sNodeList(BaseModel):
     items: tuple[_K3sNodeResource, ...]
@@ -263,8 +288,12 @@ def _parse_version(answer: HttpResponse) -> str:
     return _K3sVersionResponse.model_validate_json(answer.body).git_version
 
 
+def _parse_node_resources(answer: HttpResponse) -> tuple[_K3sNodeResource, ...]:
+    return _K3sNodeList.model_validate_json(answer.body).items
+
+
 def _parse_nodes(answer: HttpResponse) -> tuple[K3sNode, ...]:
-    listed = _K3sNodeList.model_validate_json(answer.body).items
+    listed = _parse_node_resources(answer)
     return tuple(sorted((_convert_node(item) for item in listed), key=lambda node: node.name))
 
 

@@ -104,7 +104,7 @@ class Maas(Hosted):
 
 
 def _validate_k3s_server(text: str) -> str:
-    """Validate a k3s server, given as an endpoint or as the name of a guest."""
+    """Validate a k3s server, given as an endpoint or as the name of a guest or node."""
     return endpoint(text) if ":" in text else hostname(text)
 
 
@@ -150,7 +150,7 @@ class K3s(InventorySection):
     """
 
     servers: Annotated[tuple[Server, ...], AfterValidator(_require_one_server)]
-    """The servers, each as the name of a guest (port 6443 is used) or as ``ADDRESS:PORT``."""
+    """The servers, each as the name of a guest or node (with port 6443) or as ``ADDRESS:PORT``."""
     token: Reference | None = None
     """A reference to a bearer token that may list nodes."""
     ca: FileReference | None = None

@@ -294,14 +294,14 @@ def _check_ssh_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
 
 
 def _check_k3s_servers_exist(document: Document) -> Iterator[InventoryProblem]:
-    """Report k3s servers that are given by name but are not declared guests."""
-    guests = section(document, "guests")
+    """Report k3s servers that are given by name but are not declared guests or nodes."""
+    known = [*section(document, "guests"), *section(document, "nodes")]
     for index, server in string_items(section(document, "k3s"), "servers"):
         named = not {".", ":"} & set(server)
-        if named and server not in guests:
-            remedy = f"{did_you_mean(server, guests)}, or write its endpoint as 192.0.2.71:6443"
+        if named and server not in known:
+            remedy = f"{did_you_mean(server, known)}, or write its endpoint as 192.0.2.71:6443"
             yield InventoryProblem(
-                ("k3s", "servers", index), f"there is no guest '{server}'", remedy
+                ("k3s", "servers", index), f"there is no guest or node '{server}'", remedy
             )
 
 

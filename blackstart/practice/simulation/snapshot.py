@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.null_drivers import WHY
+from blackstart.errors import Unreachable
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
@@ -460,19 +461,36 @@ def simulated_lease_trials(world: SimulatedSiteState) -> dict[str, Observed[Dhcp
     return found
 
 
-def _k3s_facts(world: SimulatedSiteState) -> K3sFacts | None:
-    """Return the k3s facts: a server whose guest is down or changed address is not ready.
+def _k3s_server_address(world: SimulatedSiteState, server: str) -> str:
+    if server in world.guests or server in world.nodes:
+        return world.declared_address(server)
+    return server.rpartition(":")[0].strip("[]")
 
-    A server that is not a declared guest is always ready.
+
+def kubernetes_boot_id(world: SimulatedSiteState, machine: str) -> str | None:
+    """Return the boot ID of a machine's Kubernetes Node. Only the declared servers have one."""
+    servers = world.inventory.k3s.servers if world.inventory.k3s else ()
+    addresses = {_k3s_server_address(world, server) for server in servers}
+    if world.declared_address(machine) not in addresses:
+        return None
+    if not world.host_up(machine):
+        raise Unreachable(f"{machine}: the Kubernetes API does not respond")
+    return f"boot-{world.boot_counter(machine)}"
+
+
+def _k3s_facts(world: SimulatedSiteState) -> K3sFacts | None:
+    """Return the k3s facts: a server whose machine is down or changed address is not ready.
+
+    A server that is not a declared machine is always ready.
     """
     if world.inventory.k3s is None:
         return None
     servers: dict[str, K3sServer] = {}
     nodes: list[K3sNode] = []
     for name in world.inventory.k3s.servers:
-        known = name in world.guests
-        address = world.declared_address(name) if known else name.rpartition(":")[0].strip("[]")
-        there = not known or (world.guest_up(name) and world.guests[name].address == address)
+        address = _k3s_server_address(world, name)
+        machine = world.guests.get(name) or world.nodes.get(name)
+        there = machine is None or (world.host_up(name) and machine.address == address)
         why = "KubeletReady" if there else "NodeStatusUnknown"
         nodes.append(K3sNode(name=name, ready=there, why=why, addresses=(address,)))
         servers[name] = K3sServer(

@@ -70,6 +70,19 @@ def test_nodes_with_their_readiness_and_their_own_addresses(api: K3sClient, node
     )
 
 
+def test_the_boot_id_is_found_by_address_and_then_by_name(api: K3sClient, node: Server) -> None:
+    renamed = answers.node("new", "10.0.0.71", nodeInfo={"bootID": "current"})
+    renamed["metadata"]["creationTimestamp"] = "2026-02-01T00:00:00Z"
+    stale = answers.node("old", "10.0.0.71", nodeInfo={"bootID": "stale"})
+    stale["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    other = answers.node("k2", "10.0.0.72", nodeInfo={"bootID": "other"})
+    node.answers[NODES] = answers.nodes(stale, renamed, other, answers.node("k3", "10.0.0.73"))
+    assert api.boot_id("k2", "10.0.0.71") == "current"
+    assert api.boot_id("k2", "10.0.1.72") == "other"
+    assert api.boot_id("k3", "10.0.0.73") is None
+    assert api.boot_id("router", "10.0.0.1") is None
+
+
 def test_what_keeps_pods_from_a_node(api: K3sClient, node: Server) -> None:
     ill = answers.node("k1", "10.0.0.71")
     ill["spec"]["unschedulable"] = True

@@ -361,7 +361,7 @@ def k3s_cluster(inventory: Inventory, facts: SiteFacts) -> Cluster | None:
         # A server that has no role has not registered yet, or has been removed.
         if NAME in roles or roles.isdisjoint({"control-plane", "master"}):
             status = _server_status(server) if NAME in roles else _UNKNOWN
-            host = name if name in inventory.guests else ""
+            host = name if name in inventory.guests or name in inventory.nodes else ""
             members.append(_k3s_member(name, [server.address], status, host))
     members += (_k3s_member(node.name, node.addresses, _node_status(node)) for node in undeclared)
     votes = sum(member.votes for member in members)
