@@ -31,6 +31,7 @@ from blackstart.model.faults.settings import settings_for
 from blackstart.model.faults.table import kind_of
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.without_ssh import cold_start_nodes
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
 from blackstart.plugin.drill_options import terms_of
@@ -109,7 +110,7 @@ def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[Ru
         if not (fault and plan.target):  # the scenario's code chooses them
             names -= {"consent", "blockers"}
         elif kind_of(fault).takes_all_down:
-            plan = replace(plan, consent_required_from=tuple(site.inventory.nodes))
+            plan = replace(plan, consent_required_from=cold_start_nodes(site.inventory))
     now = SafetyGuardContext(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
     then = replace(now, site=replace(site, clock=_FixedClock(due)))
     for guard in (guard for guard in GUARDS if guard.name in names):

@@ -19,7 +19,12 @@ from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.observe.collect.activity import read_activity
 from blackstart.plugin.fact_fixtures import SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
-from blackstart.verify.verification.preconditions import PROBLEMS, FactsReadByChecks, find_problems
+from blackstart.verify.verification.preconditions import (
+    PROBLEMS,
+    FactsReadByChecks,
+    find_problems,
+    find_silent_machines,
+)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -39,16 +44,19 @@ def _write_preconditions(request: pytest.FixtureRequest) -> Iterator[None]:
             inventory, *map(fixture, ("facts", "host_boots", "readiness"))
         )
     read: Callable[..., SiteActivity]
-    if engine:
+    site = None if engine else fixture("site")
+    if site is None:
         from blackstart.plugin.engine import read_activity_on_workers
 
         read = partial(read_activity_on_workers, engine, inventory)
     else:
-        read = partial(read_activity, fixture("site"))
+        read = partial(read_activity, site)
     yield
     if snapshots is not None:
         report_step(config, "looking for running backups and other work")
         act = parse_act(config.getoption("preconditions_of"), inventory)
         with suppress(BlackstartError, OSError):
             problems = find_problems(act, snapshots, read, config.stash.get(SERVICE_FINDINGS, ()))
+            if site is not None:
+                problems |= find_silent_machines(site)
             Path(config.getoption("preconditions")).write_bytes(PROBLEMS.dump_json(problems))

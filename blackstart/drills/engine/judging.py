@@ -41,6 +41,7 @@ from blackstart.errors import describe_error
 from blackstart.model.results.host_comparison import STEP, HostStateDiff
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.site.without_ssh import WATCHED_ONLY, nodes_without_login
 from blackstart.model.snapshots.differences import FactDifference, apply_tolerances
 from blackstart.model.values.durations import format_duration
 
@@ -164,6 +165,10 @@ class InvariantEvaluator:
         judged = judge_hosts(evidence.inventory, hosts, today, twin=evidence.ran_on_twins)
         noted += tuple(difference for _, table in judged for difference in _as_differences(table))
         tables = [table for _, table in judged]
+        tables += (
+            HostStateDiff(host=node, uncompared=(WATCHED_ONLY,))
+            for node in nodes_without_login(evidence.inventory)
+        )
         for invariant in invariants:
             if isinstance(invariant, StateComparingInvariant):
                 tables += invariant.comparisons

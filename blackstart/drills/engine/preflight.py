@@ -47,7 +47,7 @@ from blackstart.model.results.verdict import DRILL_FORMAT, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.site.without_ssh import nodes_without_login
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.observe.probes.runner import ProbeRunner
@@ -140,7 +140,7 @@ def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     """Yield the hosts, running guests, mounts and MAAS that did not respond."""
     for name, host in facts.hosts.items():
-        if not host.boot_id.known and not is_nas_without_login(inventory, name):
+        if not host.boot_id.known and name not in nodes_without_login(inventory):
             yield name
     for name, guest in facts.guests.items():
         if inventory.guests[name].running and not (guest.status.known and guest.booted.known):

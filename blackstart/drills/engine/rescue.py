@@ -45,10 +45,12 @@ def _save_rescue_files(drill: DrillContext, requests: Sequence[SafetyGuardContex
     inventory = drill.site.inventory
     guest_ids: dict[str, tuple[str, ...]] = {}
     for request in requests:
-        for host in filter(None, (*request.affected_nodes, request.plan.undo_host)):
+        for host in filter(None, (*request.affected_nodes_with_login, request.plan.undo_host)):
             node = inventory.nodes.get(host)
             guests = inventory.guests_of(host) if node and node.api else {}
             guest_ids[host] = tuple(str(guest_id_and_tool(inventory, name).id) for name in guests)
+    if not guest_ids:
+        return
     notes = drill.site.circumstances.rescue_notes(guest_ids)
     if errors := [f"{host} ({note.error})" for host, note in notes.items() if not note.known]:
         problem = "rescue: could not save the configuration needed for manual recovery of"

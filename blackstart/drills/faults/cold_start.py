@@ -29,6 +29,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import STORAGE_DELAY_S, Value, number
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, NfsMount
+from blackstart.model.site.without_ssh import appliances, cold_start_nodes
 from blackstart.pace import paced
 from blackstart.runtime.invocation import program_command
 
@@ -200,6 +201,8 @@ class ColdStartFault:
             extra_downtime_s=self._extra_downtimes(inventory),
         )
         plan = with_address_baselines(site, plan)
+        for name in appliances(inventory):
+            plan = plan.with_notice(f"{name} has no login, so it keeps its power")
         return plan if by_bmc == machines else add_switches(site, plan, plan.parameters["off_s"])
 
     def _off_s(self, inventory: Inventory, host: str) -> float:
@@ -329,8 +332,8 @@ def _mounts(inventory: Inventory) -> dict[str, NfsMount]:
 
 
 def nodes_storage_last(inventory: Inventory) -> tuple[str, ...]:
-    """Return all nodes in the inventory's order, but with the storage servers last."""
-    return tuple(sorted(inventory.nodes, key=lambda host: _is_storage(inventory, host)))
+    """Return the nodes that a cold start cuts, with the storage servers last."""
+    return tuple(sorted(cold_start_nodes(inventory), key=lambda host: _is_storage(inventory, host)))
 
 
 def _find_restorers(

@@ -15,11 +15,10 @@ from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.drills.invariants.host_facts import host_differences
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.maas_health import without_probed_maas_states
-from blackstart.model.outages.subjects import subject
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.virtual_addresses import without_virtual
-from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.site.without_ssh import nodes_without_login
 from blackstart.model.snapshots.differences import (
     FactDifference,
     compare,
@@ -49,7 +48,7 @@ class NoOtherChangesInvariant:
             findings.failed(
                 f"{item}{_fix_hint(item)}{self._expired_tolerance_hint(item, inventory)}"
             )
-        closed = _unaffected_nas_without_login(evidence)
+        closed = nodes_without_login(inventory)
         for line in describe_uncompared_facts(inventory, evidence.before, evidence.after):
             path = line.split()[0]
             if path.startswith(tuple(f"hosts/{name}/" for name in closed)):
@@ -117,13 +116,6 @@ def differences_after_drill(evidence: DrillEvidence) -> tuple[FactDifference, ..
 def is_start_of_guest(path: str, guests: Collection[str]) -> bool:
     """Return whether a fact says that one of these undeclared guests runs, or has booted."""
     return path.removeprefix("undeclared/").removesuffix("/inside/booted") in guests
-
-
-def _unaffected_nas_without_login(evidence: DrillEvidence) -> tuple[str, ...]:
-    """Return each unaffected NAS that has no login and is only observed through its clients."""
-    inventory, hit = evidence.inventory, {evidence.target, *evidence.blast_radius}
-    closed = (name for name in inventory.nodes if is_nas_without_login(inventory, name))
-    return tuple(name for name in closed if hit.isdisjoint({name, subject("node", name)}))
 
 
 def _is_inside_stopped_guest(path: str, inventory: Inventory) -> bool:

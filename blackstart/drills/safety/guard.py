@@ -46,6 +46,7 @@ from blackstart.drills.safety.guards.maintenance import (
     StorageHealthyGuard,
     UpsOnMainsGuard,
 )
+from blackstart.drills.safety.guards.no_login import NoLoginGuard
 from blackstart.drills.safety.guards.open_writes import NoOpenWritesGuard
 from blackstart.drills.safety.guards.path import ControlPathSurvivesGuard, PowerControlGuard
 from blackstart.drills.safety.guards.practised import PassedAttendedRunsGuard
@@ -74,6 +75,7 @@ GUARDS: tuple[SafetyGuard, ...] = (
     NoOpenFaultsGuard(),
     GuestIdsMatchGuard(),
     SiteHealthyGuard(),
+    NoLoginGuard(),
     MaasConfigurationGuard(),
     NoKnownBlockerGuard(),
     NoCriticalAlertGuard(),

@@ -29,6 +29,12 @@ from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
 from blackstart.model.results.fix_record import RecordWithFix, dump_fix_data, with_loaded_fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
+from blackstart.model.site.without_ssh import (
+    appliances,
+    hosts_guests,
+    nodes_without_login,
+    ssh_none_cause,
+)
 from blackstart.model.values.observed import Record
 from blackstart.runtime.redaction import mask
 
@@ -87,6 +93,7 @@ _CHECK_NAMES = {
     FindingOrigin.TWIN: "twin_.*",
     FindingOrigin.DRILL: "drill_.*",
     FindingOrigin.PRECONDITION: "no_work_is_interrupted|no_guest_in_use_is_locked|ups_is_on_mains"
+    "|machines_without_login_answer"
     "|never_down_groups_keep_a_member|no_critical_alert_is_firing|monitor_stays_up",
     FindingOrigin.UPGRADE: ".*_survive_the_upgrade|state_is_kept|way_back_is_open|new_kernel_runs",
 }
@@ -335,10 +342,12 @@ def decide(
       that does not harm it is unrelated.
     - An unproven check of warning severity never blocks. A critical check that needs the same data
       is unproven itself.
+    - What a node without a login hides is a gap, unless the operation depends on reading that node.
     - A finding that the inventory accepts is ignored until the acceptance expires. An expired
       acceptance has no effect, and is itself a finding.
     """
     scope = scope_of(act, inventory)
+    gaps = [ssh_none_cause(node) for node in _nodes_that_need_no_login(act, inventory)]
     accepted: list[AcceptedFinding] = []
     blockers: list[Finding] = []
     unseen: list[Finding] = []
@@ -360,7 +369,8 @@ def decide(
         elif not (finding.harms_act(act) or is_critical_failure(finding)):
             elsewhere.append(finding)
         elif finding.verdict is Verdict.UNPROVEN:
-            (unseen if finding.severity is Severity.CRITICAL else unread).append(finding)
+            may_block = finding.severity is Severity.CRITICAL and finding.because not in gaps
+            (unseen if may_block else unread).append(finding)
         elif finding.severity is Severity.CRITICAL and finding.harms_act(act):
             blockers.append(finding)
         else:
@@ -381,6 +391,17 @@ def decide(
         good=len(good),
         not_applicable=tuple(item for item in holding if item.not_applicable is not None),
     )
+
+
+def _nodes_that_need_no_login(act: PlannedOperation | None, inventory: Inventory) -> list[str]:
+    """Return the nodes without a login that leave the decision to the site's other hosts."""
+    nodes = nodes_without_login(inventory)
+    if len(nodes) == len(inventory.nodes):
+        return []
+    if act is not None and act.node is None:
+        return [*appliances(inventory)]
+    target = act.node if act else None
+    return [node for node in nodes if node != target and not hosts_guests(inventory, node)]
 
 
 def is_critical_failure(finding: Finding) -> bool:

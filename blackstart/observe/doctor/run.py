@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import shutil
 import socket
 import struct
 from collections.abc import Iterator, Mapping
@@ -120,9 +121,10 @@ def report_missing_icmp(inventory: Inventory) -> tuple[ConnectivityResult, ...]:
     """Say what it means for drills that this user may not send ICMP."""
     problem, group = "this user may not send ICMP", os.getgid()
     fix = f"include group {group} in the kernel parameter net.ipv4.ping_group_range"
-    if hosts := [it for it in inventory.nodes if not can_probe_over_ssh(inventory, it)]:
+    hosts = [name for name in inventory.nodes if not can_probe_over_ssh(inventory, name)]
+    if hosts and not shutil.which("ping"):
         return (misconfigured_result("icmp", f"{problem}, so drills cannot probe {hosts[0]}", fix),)
-    return (reachable_result("icmp", f"{problem}, so drills probe over ssh; to allow it: {fix}"),)
+    return (reachable_result("icmp", f"{problem}, so drills use ssh or ping; to allow it: {fix}"),)
 
 
 def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:
@@ -194,9 +196,7 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
     """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
     thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
     if access is None:
-        said = (
-            "`ssh: none`: nothing can be read on this host; to check it, give `ssh:` a user and key"
-        )
+        said = "`ssh: none`: this host is only probed; to read it, give `ssh:` a user and key"
         if is_nas_without_login(contacts.inventory, host):
             said = "`ssh: none`: verify judges this NAS by what its clients mount"
         return (ConnectivityResult(thing=thing, state=ConnectivityState.CLOSED, said=said),)

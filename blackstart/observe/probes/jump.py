@@ -66,7 +66,7 @@ def run_true(runner: CommandRunner, host: str) -> ProbeResult:
 
 
 def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) -> ProbeResult:
-    """Ping a guest that has no login from its node."""
+    """Ping an address with the ``ping`` program of a host."""
     command = f"ping -n -q -c 1 -W {math.ceil(timeout_s)} {address}"
     result = runner.run(node, command, timeout_s=timeout_s + LOGIN_S)
     if result.exit_code == _NOT_FOUND:

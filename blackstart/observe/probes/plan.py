@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import shutil
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -13,6 +14,7 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import DhcpSocketAddresses
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.network.maas_health import without_probed_services
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
@@ -28,6 +30,7 @@ from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
 from blackstart.observe.probes.tcp import TcpProbe
 
+THIS_COMPUTER = "this computer"
 ResolvePath = Callable[[str], Path]
 """A callable that resolves an inventory reference (``file:``, ``rack:``) to a path."""
 
@@ -69,6 +72,14 @@ def _host_probes(
         # A host behind a forwarded local port: a ping would be answered by this computer.
         is_forwarded = address.is_loopback and inventory.ssh_of(name) is not None
         needs_ssh = not may_ping and can_probe_over_ssh(inventory, name)
+        if not may_ping and not needs_ssh and shutil.which("ping"):
+            # The program has the privilege that this process lacks.
+            local = LocalCommandRunner((THIS_COMPUTER,), runner)
+            ping = partial(jump.ping_from, local, THIS_COMPUTER, str(address), timeout_s)
+            yield BlockingProbe(
+                f"icmp {name}", full_name, "icmp", ping, timeout_s + jump.ROUND_TRIP_S
+            )
+            continue
         if str(address) not in tunnels and not is_forwarded and not needs_ssh:
             yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
             continue

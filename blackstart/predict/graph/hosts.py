@@ -18,7 +18,7 @@ from blackstart.model.outages.boot_graph import (
 )
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
-from blackstart.model.site.without_ssh import is_nas_without_login
+from blackstart.model.site.without_ssh import appliances, is_nas_without_login
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api
 from blackstart.predict.graph.builder import NOT_READ, BootGraphBuilder, part_id
 from blackstart.predict.graph.spec import (
@@ -225,9 +225,10 @@ def add_mount_holding(builder: BootGraphBuilder, host: str, path: str) -> str | 
 def fstab_of(builder: BootGraphBuilder, host: str) -> tuple[FstabLine, ...]:
     """Return the host's fstab entries that are mounted at boot; record an unknown if unreadable.
 
-    A NAS without a login is assumed to need nothing from this site to boot.
+    A NAS or an appliance without a login is assumed to need nothing from this site to boot.
     """
-    if is_nas_without_login(builder.given.inventory, host):
+    inventory = builder.given.inventory
+    if is_nas_without_login(inventory, host) or host in appliances(inventory):
         return ()
     read = builder.given.fstab.get(host)
     if read is None or read.value is None:

@@ -21,6 +21,8 @@ from blackstart.drills.preconditions.power import (
 )
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.drills.preconditions.running_work import work_problems
+from blackstart.drills.preconditions.watched_machines import probe_problems
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.impact import impact
 from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
@@ -36,6 +38,11 @@ from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.redundancy import GROUP, NEVER_DOWN
+from blackstart.model.site.without_ssh import (
+    hosts_guests,
+    is_nas_without_login,
+    nodes_without_login,
+)
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
@@ -44,11 +51,13 @@ from blackstart.runtime.redaction import mask
 
 WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"
 POWER, GROUPS = "ups_is_on_mains", "never_down_groups_keep_a_member"
+WATCHED = "machines_without_login_answer"
 CLAIMS = {
     WORK: (FindingImpact.DATA, "The operation interrupts no backup, migration or upgrade."),
     LOCKS: (FindingImpact.DATA, "No guest that the operation affects is locked."),
     POWER: (FindingImpact.BOOT, "Each UPS of the hosts that go down is on mains power."),
     GROUPS: (FindingImpact.REDUNDANCY, "Every `never_down` group keeps a working member."),
+    WATCHED: (FindingImpact.BOOT, "Every node without a login answers a ping."),
 }
 _RESULTS = {
     PreconditionSeverity.BLOCKS: (Verdict.FAIL, Severity.CRITICAL),
@@ -110,6 +119,17 @@ def find_problems(
     if inventory.never_down and act.kind != COLD_START:
         problems[GROUPS] = _group_problems(act, snapshots, services)
     return problems
+
+
+def find_silent_machines(site: SiteDrivers) -> Problems:
+    """Ping the nodes without a login. A NAS is left to the check of its clients' mounts."""
+    inventory = site.inventory
+    subjects = [
+        subject("node", name)
+        for name in nodes_without_login(inventory)
+        if not is_nas_without_login(inventory, name) and not hosts_guests(inventory, name)
+    ]
+    return {WATCHED: probe_problems(site, subjects)} if subjects else {}
 
 
 def _read_what_answers(

@@ -10,7 +10,6 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.outages.impact import OperationImpact, impact
-from blackstart.model.site.without_ssh import is_nas_without_login
 from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
@@ -47,11 +46,13 @@ class SafetyGuardContext:
 
     @property
     def clusters(self) -> tuple[Cluster, ...]:
-        """The site's clusters. Other machines are read only if an affected one is a member."""
+        """The site's clusters. Other machines are read only if an affected one may be a member."""
         reader, views = self.site.cluster_views, self.views
         if reader is None:
             return merge(self.site.inventory, {}, facts=self.facts)
         machines = {*self.expected_down, self.plan.target}
+        if self.affected_nodes_without_login:  # only their peers can say whether they are members
+            machines.update(reader.machines)
         read_with_peers(reader, views, machines, self.plan.stopped_services)
         return merge(reader.inventory, views, facts=self.facts)
 
@@ -70,14 +71,16 @@ class SafetyGuardContext:
         return tuple(name for name in self.site.inventory.nodes if name in concerned)
 
     @property
-    def unaffected_nas_without_login(self) -> tuple[str, ...]:
-        """The NAS nodes without a login that the fault does not affect.
+    def affected_nodes_with_login(self) -> tuple[str, ...]:
+        """The affected nodes that can be read."""
+        inventory = self.site.inventory
+        return tuple(name for name in self.affected_nodes if inventory.ssh_of(name) is not None)
 
-        Their health can only be judged from their clients' mounts.
-        """
-        nodes, touched = self.site.inventory.nodes, self.affected_nodes
-        closed = (name for name in nodes if is_nas_without_login(self.site.inventory, name))
-        return tuple(name for name in closed if name not in touched)
+    @property
+    def affected_nodes_without_login(self) -> tuple[str, ...]:
+        """The affected nodes that have ``ssh: none``."""
+        inventory = self.site.inventory
+        return tuple(name for name in self.affected_nodes if inventory.ssh_of(name) is None)
 
     @property
     def members_down(self) -> tuple[str, ...]:

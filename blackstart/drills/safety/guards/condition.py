@@ -11,6 +11,7 @@ from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
 from blackstart.drills.preconditions.problem import PreconditionSeverity
+from blackstart.drills.preconditions.watched_machines import probe_problems
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -25,8 +26,12 @@ from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_U
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services, without_probed_services
 from blackstart.model.outages.impact import OperationImpact, SimpleDisruptiveOperation, impact
-from blackstart.model.outages.subjects import mounts_to_probe
-from blackstart.model.site.without_ssh import GRANT, is_nas_without_login, node_names_and_address
+from blackstart.model.outages.subjects import mounts_to_probe, subject, subjects_on
+from blackstart.model.site.without_ssh import (
+    is_nas_without_login,
+    node_names_and_address,
+    nodes_without_login,
+)
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.model.values.ip_addresses import canonical_address
@@ -49,12 +54,18 @@ class InferredNasHealth:
     @classmethod
     def by(cls, request: SafetyGuardContext) -> InferredNasHealth:
         """Read the mounts of every node, and of every running guest with ``ssh: true``."""
-        closed, inventory = request.unaffected_nas_without_login, request.site.inventory
+        inventory = request.site.inventory
+        without_login = nodes_without_login(inventory)
+        closed = tuple(name for name in without_login if is_nas_without_login(inventory, name))
         if not closed:
             return cls((), ())
         guests = [name for name, guest in inventory.guests.items() if guest.ssh and guest.running]
         clients: Mounted = {
-            **{name: it.mounts for name, it in request.facts.hosts.items() if name not in closed},
+            **{
+                name: facts.mounts
+                for name, facts in request.facts.hosts.items()
+                if name not in without_login
+            },
             **request.site.circumstances.mounts(guests),
         }
         ill = [
@@ -68,12 +79,7 @@ class InferredNasHealth:
             mute = [place for place, answers in places.items() if not answers]
             if mute:
                 ill.append(f"these mounts from {nas} do not respond: {', '.join(mute)}")
-            elif not places:
-                ill.append(
-                    f"could not determine whether {nas} works: it has `ssh: none`, and no "
-                    f"inspected host mounts anything from it; mount one of its shares, or {GRANT}"
-                )
-            else:
+            elif places:
                 well.append(f"the mounts from {nas} respond: {', '.join(places)}")
         if well:
             well[-1] += skipped_hosts_note("the internal state of", closed)
@@ -107,13 +113,15 @@ class SiteHealthyGuard:
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a host, guest, mount or MAAS is down or unreadable, whether declared or not.
 
-        For a NAS without a login, all of its clients' mounts must respond.
+        A node without a login must answer its probes, and its clients' mounts must respond.
         """
+        without_login = nodes_without_login(request.site.inventory)
         ill_hosts = [
-            f"{name} does not respond ({facts.boot_id.error}){_no_login_hint(request, name)}"
+            f"{name} does not respond ({facts.boot_id.error})"
             for name, facts in request.facts.hosts.items()
-            if not facts.boot_id.known and name not in request.unaffected_nas_without_login
+            if not facts.boot_id.known and name not in without_login
         ]
+        ill_hosts += _failed_probes(request, without_login)
         ill_guests = dict(self._guest_problems(request))
         unseen_hosts = set(request.site.inventory.nodes) - set(request.facts.hosts)
         ill_hosts += [f"{name} was not inspected" for name in sorted(unseen_hosts)]
@@ -198,14 +206,17 @@ def _start_or_console_command(request: SafetyGuardContext, guest: str) -> str:
     return f"{own.tool.console.format(id=name)} on {node}"
 
 
-def _no_login_hint(request: SafetyGuardContext, host: str) -> str:
-    """Return the extra explanation for an affected NAS that has no login, or an empty string."""
-    if not is_nas_without_login(request.site.inventory, host):
-        return ""
-    return (
-        "; this drill affects that host, and its recovery cannot be verified without a login: "
-        f"{GRANT}, or choose another target"
-    )
+def _failed_probes(request: SafetyGuardContext, nodes: tuple[str, ...]) -> list[str]:
+    """Describe the pings, DNS queries and requests that these nodes do not answer.
+
+    DHCP is left to the steady state, because only one probe at a time can listen for offers.
+    """
+    inventory = request.site.inventory
+    subjects = [subject("node", name) for name in nodes]
+    served = (name for node in nodes for name in subjects_on(inventory, node))
+    subjects += (name for name in served if name.startswith(("dns/", "service/")))
+    problems = probe_problems(request.site, subjects)
+    return [problem.text for problem in problems if problem.effect is PreconditionSeverity.BLOCKS]
 
 
 class GuestsUnlockedGuard:
@@ -235,7 +246,7 @@ class NoLeftoverTimersGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if an affected host has files or units of a dead-man timer."""
-        hosts = dict.fromkeys((*request.affected_nodes, request.plan.undo_host))
+        hosts = dict.fromkeys((*request.affected_nodes_with_login, request.plan.undo_host))
         found = [
             f"{host}: {', '.join(traces)}"
             for host in hosts

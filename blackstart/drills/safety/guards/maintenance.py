@@ -16,6 +16,7 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.redundancy import refuse_unless_intact
 from blackstart.model.hosts.ups_status import ups_queries
 from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
+from blackstart.model.site.without_ssh import nodes_without_login
 
 
 class NoMaintenanceRunningGuard:
@@ -41,16 +42,16 @@ class NoMaintenanceRunningGuard:
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "
                 "again"
             )
-        unseen_work = skipped_hosts_note("maintenance on", request.unaffected_nas_without_login)
+        unseen_work = skipped_hosts_note("maintenance on", nodes_without_login(site.inventory))
         return SafetyGuardApproval(
             "no cluster task is running, and no maintenance is running on "
-            f"{', '.join(hosts)}{unseen_work}"
+            f"{', '.join(hosts) or 'a host with a login'}{unseen_work}"
         )
 
 
 def _nodes_to_inspect(request: SafetyGuardContext) -> list[str]:
-    skipped = request.unaffected_nas_without_login
-    return [name for name in request.site.inventory.nodes if name not in skipped]
+    inventory = request.site.inventory
+    return [name for name in inventory.nodes if inventory.ssh_of(name) is not None]
 
 
 def _interrupted_deployments(request: SafetyGuardContext) -> list[str]:
@@ -85,7 +86,7 @@ class StorageHealthyGuard:
             f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
         )
         unseen_disks = skipped_hosts_note(
-            "arrays, pools and disks of", request.unaffected_nas_without_login
+            "arrays, pools and disks of", nodes_without_login(site.inventory)
         )
         return SafetyGuardApproval(
             f"{len(stores.value)} storages are active; {looked}{unseen_disks}"
