@@ -31,8 +31,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
 from blackstart.model.site.without_ssh import (
     appliances,
-    hosts_guests,
-    nodes_without_login,
+    optional_nodes,
     ssh_none_cause,
 )
 from blackstart.model.values.observed import Record
@@ -40,6 +39,7 @@ from blackstart.runtime.redaction import mask
 
 OPEN_FAULT = "no_fault_is_open"
 """The check that fails while a drill's fault is not reverted. It cannot be accepted."""
+MACHINE_IS_READ = "machine_shows_itself"
 SERVICE_ANSWERS = "declared_service_answers"
 OFFER_CAME_BACK = "dhcp_offer_came_back"
 """The check that compares a DHCP server's offer with that before its host's last reboot."""
@@ -342,12 +342,13 @@ def decide(
       that does not harm it is unrelated.
     - An unproven check of warning severity never blocks. A critical check that needs the same data
       is unproven itself.
-    - What a node without a login hides is a gap, unless the operation depends on reading that node.
+    - A node without a login is one gap, unless the operation depends on reading that node.
     - A finding that the inventory accepts is ignored until the acceptance expires. An expired
       acceptance has no effect, and is itself a finding.
     """
     scope = scope_of(act, inventory)
-    gaps = [ssh_none_cause(node) for node in _nodes_that_need_no_login(act, inventory)]
+    for node in optional_nodes(inventory, act):
+        findings = _with_one_gap(findings, node, inventory)
     accepted: list[AcceptedFinding] = []
     blockers: list[Finding] = []
     unseen: list[Finding] = []
@@ -369,8 +370,7 @@ def decide(
         elif not (finding.harms_act(act) or is_critical_failure(finding)):
             elsewhere.append(finding)
         elif finding.verdict is Verdict.UNPROVEN:
-            may_block = finding.severity is Severity.CRITICAL and finding.because not in gaps
-            (unseen if may_block else unread).append(finding)
+            (unseen if finding.severity is Severity.CRITICAL else unread).append(finding)
         elif finding.severity is Severity.CRITICAL and finding.harms_act(act):
             blockers.append(finding)
         else:
@@ -393,15 +393,23 @@ def decide(
     )
 
 
-def _nodes_that_need_no_login(act: PlannedOperation | None, inventory: Inventory) -> list[str]:
-    """Return the nodes without a login that leave the decision to the site's other hosts."""
-    nodes = nodes_without_login(inventory)
-    if len(nodes) == len(inventory.nodes):
-        return []
-    if act is not None and act.node is None:
-        return [*appliances(inventory)]
-    target = act.node if act else None
-    return [node for node in nodes if node != target and not hosts_guests(inventory, node)]
+def _with_one_gap(findings: Iterable[Finding], node: str, inventory: Inventory) -> list[Finding]:
+    """Replace what is unproven about a node without a login by one finding that blocks nothing."""
+    is_appliance = node in appliances(inventory)
+    reason = f"{node} has no login, so it is judged only by its probes and clients"
+    gap = {"severity": Severity.WARNING, "problem": reason, "touches": (inventory.site,)}
+    skipped = {"verdict": Verdict.PASS, "not_applicable": reason}
+    results = []
+    for finding in findings:
+        is_hidden = finding.because == ssh_none_cause(node) or (
+            is_appliance and finding.target == node
+        )
+        if finding.verdict is Verdict.UNPROVEN and is_hidden:
+            is_gap = finding.key == (MACHINE_IS_READ, node)
+            results.append(finding.model_copy(update=gap if is_gap else skipped))
+        else:
+            results.append(finding)
+    return results
 
 
 def is_critical_failure(finding: Finding) -> bool:

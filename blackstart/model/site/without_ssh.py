@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import endpoint_parts
@@ -66,6 +67,22 @@ def cold_start_nodes(inventory: Inventory) -> tuple[str, ...]:
     """Return the nodes that a cold start cuts: all but the appliances, if there are others."""
     spared = appliances(inventory)
     return tuple(node for node in inventory.nodes if node not in spared) or spared
+
+
+def optional_nodes(inventory: Inventory, operation: PlannedOperation | None) -> tuple[str, ...]:
+    """Return the nodes without a login that ``verify`` need not read to approve an operation.
+
+    There are none if no host of the site can be read.
+    """
+    nodes = nodes_without_login(inventory)
+    if len(nodes) == len(inventory.nodes):
+        return ()
+    if operation is None:
+        return tuple(node for node in nodes if not hosts_guests(inventory, node))
+    if operation.node is None:
+        return appliances(inventory)
+    others = (node for node in nodes if node != operation.node)
+    return tuple(node for node in others if not hosts_guests(inventory, node))
 
 
 def is_nas_without_login(inventory: Inventory, host: str) -> bool:

@@ -45,6 +45,8 @@ from blackstart.observe.collect.host.mounts import read_mounted
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.collect.site import SiteFactsCollector
+from blackstart.observe.probes.plan import probes_for
+from blackstart.observe.probes.runner import ProbeRunner
 from tests.support.checks.look_files import shown, tell
 from tests.support.checks.look_tables import TABLES
 from tests.support.paths import ROOT
@@ -264,6 +266,7 @@ def connect(path: Path) -> Iterator[Any]:
         runner=runner,
         cluster=cluster or NullClusterReader(),
         circumstances=GuardFactsCollector(runner),
+        probes=lambda: ProbeRunner(probes_for(inventory, Path, runner), clock, 1.0),
         twin=False,
         simulated=False,
         cluster_views=ClusterReportReader(inventory, runner),

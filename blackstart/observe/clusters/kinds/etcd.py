@@ -16,6 +16,7 @@ from functools import cached_property
 from urllib.parse import urlsplit
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
+from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
@@ -399,10 +400,34 @@ def _k3s_member(
     )
 
 
+def _control_plane_cluster(inventory: Inventory, facts: SiteFacts) -> Cluster | None:
+    """Return the etcd of a control plane without logins, as on Talos: a member on each node.
+
+    k3s and RKE2 are left out, because their members have the role ``etcd``.
+    """
+    if facts.k3s is None or any(f"+{name}" in str(facts.k3s.version.value) for name in _EMBEDDED):
+        return None
+    machines = inventory.nodes | inventory.guests
+    readable = {str(machines[host].address) for host in hosts_with_login(inventory)}
+    servers = {server.address: server for server in facts.k3s.servers.values()}
+    members = []
+    for node in facts.k3s.nodes.value or ():
+        if "control-plane" not in node.roles:
+            continue
+        if NAME in node.roles or not readable.isdisjoint(node.addresses):
+            return None
+        server = next((servers[key] for key in node.addresses if key in servers), None)
+        health, problem = _server_status(server) if server else _node_status(node)
+        members.append(
+            ClusterMember(name=node.name, addresses=node.addresses, health=health, problem=problem)
+        )
+    return _cluster("", members, needed=len(members) // 2 + 1)
+
+
 def _from_facts(inventory: Inventory, facts: SiteFacts) -> Iterator[Cluster]:
-    cluster = k3s_cluster(inventory, facts)
-    if cluster and sum(member.votes for member in cluster.members) > 1:
-        yield cluster
+    for cluster in (k3s_cluster(inventory, facts), _control_plane_cluster(inventory, facts)):
+        if cluster and sum(member.votes for member in cluster.members) > 1:
+            yield cluster
 
 
 _FILES = (

@@ -1,4 +1,4 @@
-"""A NAS without a login, shown red: it must serve its clients, and no drill may touch it."""
+"""A NAS without a login must serve its clients, and a drill that affects it is refused."""
 
 from __future__ import annotations
 
@@ -71,12 +71,11 @@ def test_drill_is_refused_when_a_mount_from_a_nas_without_ssh_hangs(tmp_path: Pa
 @pytest.mark.parametrize(
     "mount", [mounted("10.0.0.14:/srv"), mounted("/dev/sda1", "ext4"), mounted("nas", "tmpfs")]
 )
-def test_drill_is_refused_when_a_nas_has_no_ssh_and_no_client_mounts_it(
+def test_nas_without_ssh_and_without_a_readable_client_refuses_no_other_drill(
     tmp_path: Path, mount: Mount
 ) -> None:
-    said = refusal("healthy", asked(tmp_path, mount))
-    assert "could not determine whether nas works" in said
-    assert "declare `ssh:` with a user and a key" in said
+    result = answer("healthy", asked(tmp_path, mount))
+    assert (result.refusal, result.because) == (None, "")
 
 
 def test_drill_is_refused_when_a_nas_has_no_ssh_and_its_clients_mounts_are_unreadable(
@@ -95,19 +94,4 @@ def test_drill_that_affects_a_nas_without_ssh_is_refused(
     tmp_path: Path, hit: dict[str, Any]
 ) -> None:
     request = planned(asked(tmp_path, mounted()), **hit)
-    said = refusal("healthy", request)
-    assert (
-        "this drill affects that host, and its recovery cannot be verified without a login" in said
-    )
-    assert "could not determine the maintenance activity on nas" in refusal("busy", request)
-    assert "could not determine the state of the storage on nas" in refusal("storage", request)
-
-
-def test_client_mounts_do_not_prove_a_hypervisor_without_ssh_healthy(tmp_path: Path) -> None:
-    """Nothing that others show says how it is."""
-    nodes = {**small_site().model_dump(mode="json", exclude_defaults=True)["nodes"]}
-    nodes = {name: {**node, "boot_budget": "90s"} for name, node in nodes.items()}
-    closed = {"address": "10.0.0.14", "ssh": "none"}
-    request = request_for(tmp_path, inventory=small_site(nodes={**nodes, "old": closed}))
-    said = refusal("healthy", under(request, mounted={"box": observed((mounted("old:/srv"),))}))
-    assert "old does not respond" in said
+    assert "nas serves storage" in refusal("no-login", request)

@@ -3,6 +3,8 @@
 import errno
 from pathlib import Path
 
+import pytest
+
 from blackstart.drivers.time import SystemClock
 from blackstart.model.results.reachability import ConnectivityState
 from blackstart.model.site.inventory import Inventory
@@ -37,7 +39,8 @@ async def test_probe_resumes_after_the_local_network_returns():
     assert {it.ok for it in series.samples} == {True}
 
 
-def test_hosts_are_probed_over_ssh_without_permission_for_icmp(monkeypatch):
+def test_hosts_are_probed_over_ssh_without_permission_for_icmp(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: False)
     nodes = {
         "web": {"address": "192.0.2.1"},
@@ -47,3 +50,24 @@ def test_hosts_are_probed_over_ssh_without_permission_for_icmp(monkeypatch):
     assert [it.name for it in probes_for(site, Path, None)] == ["ssh web", "icmp nas"]
     (result,) = report_missing_icmp(site)
     assert (result.state, "cannot probe nas" in result.said) == (ConnectivityState.WRONG, True)
+
+
+@pytest.mark.parametrize(("exit_code", "answers"), [(0, True), (1, False)])
+async def test_node_without_a_login_is_probed_with_ping_without_permission_for_icmp(
+    monkeypatch, tmp_path, exit_code, answers
+):
+    program = tmp_path / "ping"
+    program.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/arguments\nexit {exit_code}\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: False)
+    nodes = {"router": {"address": "127.0.0.2", "ssh": "none"}}
+    inventory = Inventory.model_validate({"site": "a", "domain": "lan", "nodes": nodes})
+
+    (probe,) = probes_for(inventory, Path, None)
+    result = await probe.probe_once()
+    await probe.close()
+
+    assert result.ok is answers
+    assert (tmp_path / "arguments").read_text().split()[-1] == "127.0.0.2"
+    assert report_missing_icmp(inventory)[0].state is ConnectivityState.REACHED
