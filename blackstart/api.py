@@ -39,6 +39,7 @@ from blackstart.drills.faults.oom_kill import oom_kill
 from blackstart.drills.faults.packet_loss import lose_packets
 from blackstart.drills.faults.power_history import play_power_events
 from blackstart.drills.faults.reboot import has_booted, power_cut, reboot
+from blackstart.drills.faults.router_clients import renew_leases_from
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.faults.service_kill import kill_service
 from blackstart.drills.faults.service_stop import stop_service
@@ -148,6 +149,7 @@ __all__ = [
     "remove_compose_containers",
     "renew_all_leases",
     "renew_lease",
+    "renew_leases_from",
     "reservations_kept",
     "restart_service",
     "restart_unit",

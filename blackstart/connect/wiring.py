@@ -40,12 +40,13 @@ from blackstart.drivers.null_drivers import NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
 from blackstart.drivers.practice_ups import EmulatedUpsDriver
 from blackstart.drivers.reachability import UnreachableEndpoints
+from blackstart.drivers.reboot_command import RebootCommandStarter
 from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
 from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError
-from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login
+from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login, subject
 from blackstart.model.site.census import with_census_additions, with_hypervisors
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.placement import with_placement
@@ -171,6 +172,8 @@ def connect(
             certificates=certificates,
             facts=facts,
             probes=lambda: _create_probe_session(inventory, references, runner, tunnels, maas),
+            pings=partial(_create_ping_session, inventory, runner),
+            start_reboot_command=RebootCommandStarter(inventory, references.text),
             leases=partial(try_leases, inventory, DhcpLeaseTester()),
             deadmen=DeadManTimerDriver(runner),
             circumstances=GuardFactsCollector(runner),
@@ -424,3 +427,14 @@ def _create_probe_session(
     controllers = maas.controllers if maas is not None else None
     probes = probes_for(inventory, references.public_file_path, runner, tunnels, controllers)
     return ProbeRunner(probes, SystemClock(), inventory.probing.rate_hz)
+
+
+def _create_ping_session(
+    inventory: Inventory, runner: CommandRunner, node: str
+) -> ProbeRunnerProtocol:
+    from blackstart.observe.probes.plan import host_probes
+    from blackstart.observe.probes.runner import ProbeRunner
+
+    name = subject("node", node)
+    probes = [probe for probe in host_probes(inventory, runner, {}) if probe.subject == name]
+    return ProbeRunner(probes, SystemClock(), rate_hz=1.0)

@@ -29,7 +29,7 @@ if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
     from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
     from blackstart.model.network.dhcp_offer import DhcpOffer
     from blackstart.model.network.maas_facts import MaasFacts
-    from blackstart.model.outages.samples import ProbeSeries
+    from blackstart.model.outages.samples import ProbeSample, ProbeSeries
     from blackstart.model.site.census import UndeclaredSiteWorkloads
     from blackstart.model.site.inventory import Inventory
     from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
@@ -94,6 +94,16 @@ class CommandResult:
     def ok(self) -> bool:
         """Return whether the command exited with status 0."""
         return self.exit_code == 0
+
+
+class RunningProgram(Protocol):
+    """A program that was started on this machine."""
+
+    def wait(self, timeout_s: float) -> CommandResult | None:
+        """Return the program's result, or ``None`` if it still runs after the timeout."""
+
+    def close(self) -> None:
+        """Kill the program and its children, unless it has ended."""
 
 
 class Clock(Protocol):
@@ -503,6 +513,9 @@ class ProbeRunnerProtocol(Protocol):
         is neither down by this test nor up according to ``held``.
         """
 
+    def samples(self, subject: str) -> tuple[ProbeSample, ...]:
+        """Return the samples that the first probe of ``subject`` has taken so far."""
+
     def subjects(self) -> frozenset[str]:
         """Return the names of all probed subjects."""
 
@@ -525,6 +538,10 @@ class SiteDrivers:
     facts: FactsSource
     probes: Callable[[], ProbeRunnerProtocol]
     """Creates a new session of the site's probes."""
+    pings: Callable[[str], ProbeRunnerProtocol]
+    """Creates a session that only pings one node, once a second."""
+    start_reboot_command: Callable[[str], RunningProgram]
+    """Starts a node's ``reboot_command``. Raises ``DriverError``."""
     leases: Callable[[], Mapping[str, Observed[DhcpLeaseTestResult]]]
     """Tests a lease at each DHCP server that allows it. For drills only (docs/how-to/dhcp.md)."""
     deadmen: DeadManTimerControl
@@ -590,6 +607,8 @@ class SiteDrivers:
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""
+    report_wait: Callable[[str], None] = lambda _text: None
+    """Shows what a fault is waiting for, during a drill and ``recover``."""
     slowness_notice: str = ""
     """A line that names the hosts whose timeouts are longer than normal, if there are any."""
     background_runner: CommandRunner | None = None

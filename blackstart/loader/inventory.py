@@ -18,7 +18,14 @@ from blackstart.loader.file import (
     validate_document,
     with_line_numbers,
 )
-from blackstart.model.site import consents, contradictions, power_switch, references, tolerances
+from blackstart.model.site import (
+    consents,
+    contradictions,
+    power_switch,
+    reboot_command,
+    references,
+    tolerances,
+)
 from blackstart.model.site.document import InventoryProblem
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.shipped import example_inventory_path
@@ -73,6 +80,6 @@ def parse(text: str, name: str, *, any_fault: bool = False) -> Inventory:
 
 
 def _run_cross_reference_rules(data: dict[str, object]) -> Iterator[InventoryProblem]:
-    for part in (references, contradictions, consents, tolerances, power_switch):
+    for part in (references, contradictions, consents, tolerances, power_switch, reboot_command):
         for rule in part.RULES:
             yield from rule(data)

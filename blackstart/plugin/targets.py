@@ -317,7 +317,6 @@ def _suggest_consent(
     from blackstart.model.site.consents import could_consent, required_values
 
     able = [name for name in hosts if could_consent(site, name, fault)]
-    able = [name for name in able if name not in site.nodes or site.ssh_of(name)]
     if fault == "lease-renewal":  # these servers have static addresses
         servers = (*hosting.dhcp_hosts(site), *hosting.dns_hosts(site))
         able = [name for name in able if name not in servers]
@@ -349,7 +348,7 @@ def _describe_missing_target(
     """Explain why a simulated or twin drill has no target; some faults need consent even there."""
     from blackstart.model.site.consents import could_consent
 
-    nodes = (name for name in candidates if name in inventory.nodes and inventory.ssh_of(name))
+    nodes = (name for name in candidates if name in inventory.nodes)
     if any(could_consent(inventory, name, fault) for name in nodes):
         _suggest_consent(metafunc, inventory, fault, candidates, whole=False)
         return _missing_consent_message(fixture, fault)

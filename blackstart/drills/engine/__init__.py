@@ -407,7 +407,7 @@ class Drill:
             log = stack.enter_context(self._logging(faults))
             drill_clock = InterruptibleClock(clock)
             self.site = with_present_placement(self.site)
-            site = with_progress_marks(self.site, drill_clock)
+            site = replace(with_progress_marks(self.site, drill_clock), report_wait=log.waiting)
             self._started = True
             faults = tuple(adapt_to_target(fault, site) for fault in faults)
             drill = DrillContext(

@@ -10,7 +10,7 @@ import math
 import shlex
 from collections.abc import Callable, Collection
 from contextlib import closing, nullcontext, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -169,9 +169,8 @@ class LeftoverFaultReverter:
             reverter = adapt_to_target(reverter_of(plan), self.site)
             if restore_steps(plan.undo):  # the owner may have repaired what did not start
                 reset_attempts(self.site, undo_host(plan))
-            return FaultRollbackRunner(self.site, journal, self._show_message).revert(
-                plan, reverter
-            )
+            site = replace(self.site, report_wait=self._show_message)
+            return FaultRollbackRunner(site, journal, self._show_message).revert(plan, reverter)
         except (LookupError, TypeError, ValueError) as error:  # a plan written by another version
             return FaultConfirmation(
                 False,

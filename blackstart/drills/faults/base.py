@@ -39,6 +39,7 @@ NOTICES = "notices"
 ONLY_BY_NAME = "only_by_name"
 POWER_ON_ERRORS = "unwitnessed"
 PREDICTIONS = "foretold"
+REBOOT_COMMAND = "reboot_command"
 SERVICE = "service"
 SWITCHES = "switches"
 UNDECLARED = "undeclared"  # in ``FaultPlan.state_before``
@@ -191,6 +192,11 @@ class FaultPlan:
     def power_switches(self) -> Mapping[str, str]:
         """The identity of each power switch that the fault turns off, by node."""
         return dict(self.parameters.get(SWITCHES, {}))
+
+    @property
+    def reboot_command_hash(self) -> str | None:
+        """The hash of the owner's command that reboots the target, if the fault runs one."""
+        return self.parameters.get(REBOOT_COMMAND)
 
     @property
     def back_on_by(self) -> Mapping[str, BackOn]:

@@ -36,12 +36,17 @@ def recorded_switch(stored_plan: Mapping[str, Any], node: str) -> object:
     return stored_plan.get("parameters", {}).get(SWITCHES, {}).get(node)
 
 
-def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float]) -> FaultPlan:
+def add_switches(
+    site: SiteDrivers,
+    plan: FaultPlan,
+    off_s: Mapping[str, float],
+    known_boot_ids: Mapping[str, str] | None = None,
+) -> FaultPlan:
     """Add the power switches of the affected nodes to the plan of a power cut or cold start.
 
     ``off_s`` is each node's time without power. The plan also records the boot IDs of all other
-    nodes, to detect a switch that feeds the wrong machine. Raises ``Refusal`` if a switch is
-    unusable.
+    nodes, to detect a switch that feeds the wrong machine. ``known_boot_ids`` are those of nodes
+    without a login. Raises ``Refusal`` if a switch is unusable.
     """
     nodes = site.inventory.nodes
     declared = {name: it for name in plan.nodes_down if (it := nodes[name].power_switch)}
@@ -66,6 +71,7 @@ def add_switches(site: SiteDrivers, plan: FaultPlan, off_s: Mapping[str, float])
             ) from error
     boots = {name: try_read_boot(site, name) for name in nodes if site.inventory.ssh_of(name)}
     boot_ids = {name: boot.boot_id for name, boot in boots.items() if boot is not None}
+    boot_ids |= known_boot_ids or {}
     if unread := [name for name in plan.nodes_down if name not in boot_ids]:
         raise Refusal([f"healthy: the boot ID of {', '.join(unread)} could not be read over ssh"])
     has_timers = all(back_on_by.get(name) == "timer" for name in plan.nodes_down)

@@ -13,6 +13,7 @@ from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import try_read_boot
 from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 from blackstart.drills.faults.outlets import MAINS_KINDS, PowerOutletState
+from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_boot_or_watch
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -44,6 +45,7 @@ class OutletCutObserver:
 
     - ``started_at``: when the injection began.
     - ``incomplete``: why some outlets were not cut, if any were not.
+    - ``watcher``: the source of the target's boot ID, if it has no login.
     - ``boot_ids``: filled in with each node's boot ID after the cut.
     """
 
@@ -52,6 +54,7 @@ class OutletCutObserver:
     outlets: Sequence[PowerOutletState]
     started_at: float
     incomplete: str = ""
+    watcher: RebootWatcher | None = None
     boot_ids: dict[str, str] = field(default_factory=dict)
     _responded_while_off: dict[str, bool] = field(default_factory=dict)
     _back_too_early: set[str] = field(default_factory=set)
@@ -123,7 +126,7 @@ class OutletCutObserver:
         is_early = self._now < outlet.due_at
         if outlet.node in self.boot_ids or (is_early and not outlet.is_manual):
             return
-        if boot := try_read_boot(self.site, outlet.node):
+        if boot := read_boot_or_watch(self.site, outlet.node, self.watcher):
             self.boot_ids[outlet.node] = boot.boot_id
             if outlet.is_manual and outlet.restored_at is None:
                 self._back_too_early.add(outlet.node)
@@ -169,7 +172,8 @@ class OutletCutObserver:
                     f"wrong plug: {node} stopped responding when {outlet.label} was switched off, "
                     f"and has not come back. If {node} is off, press its power button; {remedy}"
                 )
-            elif not self._responded_while_off.get(node, True):
+            # A target without a login may be that switch or router itself.
+            elif self.watcher is None and not self._responded_while_off.get(node, True):
                 yield (
                     f"{node} was unreachable while {outlet.label} was off, but did not reboot. "
                     f"That outlet probably feeds a network switch or router too; {remedy}"
@@ -239,10 +243,14 @@ class OutletCutObserver:
                 if outlet.kind in MAINS_KINDS
                 else "this tests the firmware only if the power switch cuts mains power"
             )
-            yield (
-                f"{node}: boot ID {before} became {self.boot_ids[node]} after {restorer} restored "
-                f"the power, and {start}"
-            )
+            if self.watcher is not None:
+                yield self.watcher.describe_reboot()
+                yield f"{restorer} restored the power, and {start}"
+            else:
+                yield (
+                    f"{node}: boot ID {before} became {self.boot_ids[node]} after {restorer} "
+                    f"restored the power, and {start}"
+                )
             if outlet.power_on and outlet.power_on.switches_on:
                 yield outlet.power_on.describe(outlet.label)
             elif not outlet.power_on and outlet.kind not in ("bmc", "by_hand"):

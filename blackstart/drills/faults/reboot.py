@@ -3,6 +3,7 @@
 The proof is a new boot ID. Through a BMC, a power cut is a single command that also restores the
 power, so it does not depend on blackstart staying alive. A node that declares a power switch is cut
 through that switch instead (``switched_cut.py``).
+``appliance_reboot.py`` handles nodes without a login.
 """
 
 from __future__ import annotations
@@ -11,7 +12,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
 
+from blackstart.drills.faults.appliance_reboot import ApplianceRebootFault
 from blackstart.drills.faults.base import (
+    Fault,
     FaultConfirmation,
     FaultPlan,
     FaultReversibility,
@@ -34,6 +37,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import CYCLE_S
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.parameters import Value, number
+from blackstart.model.faults.table import kind_of
 from blackstart.pace import paced
 
 __all__ = [
@@ -82,6 +86,14 @@ class RebootFault:
     def name(self) -> str:
         """The fault's name, ``reboot`` or ``power-cut``. Each needs a separate consent."""
         return "power-cut" if self.power_cut else "reboot"
+
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
+        """Return the variant for a node without a login, or else this fault."""
+        if kind_of(self.name).needs_login or site.inventory.ssh_of(self.target) is not None:
+            return self
+        if self.target not in site.inventory.nodes:
+            return self
+        return ApplianceRebootFault(self.target, self.name, self.off_s)
 
     def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power, if a switch cuts it. A BMC chooses that time itself."""

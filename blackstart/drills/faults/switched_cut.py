@@ -17,6 +17,7 @@ from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 from blackstart.drills.faults.outlets import PowerOutletState, outlets_of
 from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, OutletCutObserver
+from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_boot_or_watch
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.time import wait_for
@@ -32,6 +33,8 @@ SILENT_READS = 2
 class OutletPowerCutter:
     """One cut through power switches. A new instance can revert the cut of a dead process."""
 
+    watcher: RebootWatcher | None = None
+    """The source of the target's boot ID, if it has no login."""
     _outlets: list[PowerOutletState] | None = None
     """The outlets, if this process began the injection."""
     _watch: OutletCutObserver | None = None
@@ -54,7 +57,8 @@ class OutletPowerCutter:
         outlets = self._outlets = list(outlets_of(site, plan))
         for outlet in outlets:
             _require_same_device(outlet, plan)
-        incomplete = _have_plugs_pulled(site, plan, [it for it in outlets if it.is_manual])
+        manual = [outlet for outlet in outlets if outlet.is_manual]
+        incomplete = _have_plugs_pulled(site, plan, manual, self.watcher)
         if not incomplete:
             for outlet in sorted(outlets, key=lambda it: it.has_timer):
                 if not outlet.is_manual:
@@ -69,7 +73,7 @@ class OutletPowerCutter:
                     f"the power of {outlet.node} returned before the last machine was switched "
                     "off, which is not a cold start; raise `off_s` in the scenario"
                 )
-        self._watch = OutletCutObserver(site, plan, cut, started_at, incomplete)
+        self._watch = OutletCutObserver(site, plan, cut, started_at, incomplete, self.watcher)
 
     def prove_active(self) -> FaultConfirmation:
         """Restore the power when it is due, and return which nodes lost it and came back."""
@@ -154,7 +158,7 @@ class OutletPowerCutter:
         if outlet and state == "off":
             outlet.try_switch_on(site.clock.monotonic())
             return f"{outlet.label} is off; switch it on yourself {outlet.error}".rstrip()
-        boot = try_read_boot(site, node)
+        boot = read_boot_or_watch(site, node, self.watcher)
         if boot is None:
             if outlet is not None or self._outlets is not None:
                 self._start_through_bmc(site, node)
@@ -213,7 +217,12 @@ def _switch_off(site: SiteDrivers, outlet: PowerOutletState) -> None:
         outlet.error = str(error)
 
 
-def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[PowerOutletState]) -> str:
+def _have_plugs_pulled(
+    site: SiteDrivers,
+    plan: FaultPlan,
+    outlets: list[PowerOutletState],
+    watcher: RebootWatcher | None,
+) -> str:
     """Ask a person to pull these plugs, and wait until their nodes stop responding.
 
     Returns why that did not happen, or an empty string.
@@ -231,7 +240,10 @@ def _have_plugs_pulled(site: SiteDrivers, plan: FaultPlan, outlets: list[PowerOu
         for node in (*by_node, *others):
             if node in by_node and failures[node] >= SILENT_READS:
                 continue
-            failures[node] = 0 if try_read_boot(site, node) else failures[node] + 1
+            if watcher is not None and node == watcher.node:
+                failures[node] = SILENT_READS if watcher.had_outage else 0
+            else:
+                failures[node] = 0 if try_read_boot(site, node) else failures[node] + 1
             if node in by_node and not failures[node]:
                 by_node[node].cut_at = site.clock.monotonic()
         if silent := [node for node in others if failures[node] >= SILENT_READS]:

@@ -59,6 +59,7 @@ class FaultKind:
         stays_off: Only blackstart is sure to switch the node on again, so a person must attend.
         stops_guest: If the target is a guest, it is shut down or rebooted.
         stops_units: It stops units of its own choice, so its consent takes ``exclude_units:``.
+        needs_login: A node with ``ssh: none`` cannot be its target.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
         interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
         parameters: What ``--set`` can override, and what a consent can limit.
@@ -81,6 +82,7 @@ class FaultKind:
     boots_before_block: bool = field(default=False, kw_only=True)
     may_lose_data: bool = field(default=False, kw_only=True)
     stops_units: bool = field(default=False, kw_only=True)
+    needs_login: bool = field(default=True, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -96,6 +98,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         reboots=True,
         boots_before_block=True,
         fencing="orderly",
+        needs_login=False,
         reverted_by="blackstart.drills.faults.reboot:reboot",
     ),
     "power-cut": FaultKind(
@@ -104,6 +107,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         reboots=True,
         may_lose_data=True,
         boots_before_block=True,
+        needs_login=False,
         reverted_by="blackstart.drills.faults.reboot:power_cut",
         parameters=(POWER_DURATION,),
     ),

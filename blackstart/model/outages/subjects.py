@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Literal
+from urllib.parse import urlsplit
 
 from pydantic import BaseModel, ConfigDict
 
@@ -142,6 +143,23 @@ def subjects_on(inventory: Inventory, host: str) -> tuple[str, ...]:
         name for name in names if name.partition("/")[0] in ("dns", "dhcp", "maas", "service")
     )
     return tuple(name for name in served if host_of_subject(inventory, name) == host)
+
+
+def subjects_at(inventory: Inventory, host: str) -> tuple[str, ...]:
+    """Return the DNS and DHCP servers and the services that name a host, or have its address."""
+    address = str((inventory.nodes | inventory.guests)[host].address)
+    dns_servers = inventory.dns.servers if inventory.dns else {}
+    addresses = {subject("dns", name): str(server.address) for name, server in dns_servers.items()}
+    for name, server in inventory.dhcp.items():
+        addresses[subject("dhcp", name)] = str(server.address)
+    for name, service in inventory.services.items():
+        url = service.http or f"tcp://{service.tcp}"
+        addresses[subject("service", name)] = urlsplit(url).hostname or ""
+    return tuple(
+        name
+        for name in addresses
+        if host_of_subject(inventory, name) == host or addresses[name] == address
+    )
 
 
 def behind_jump_hosts(inventory: Inventory) -> dict[str, str]:

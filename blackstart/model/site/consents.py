@@ -166,6 +166,10 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
     row = faults().get(fault)
     if row is None or kind not in row.applies_to:
         return False
+    if kind == "nodes" and inventory.ssh_of(name) is None:
+        lacks_command = fault == "reboot" and inventory.nodes[name].reboot_command is None
+        if row.needs_login or lacks_command:
+            return False
     if row.needs is None or required_values(inventory, name, fault):
         return True
     document = {

@@ -170,10 +170,6 @@ def _check_ssh_none_conflicts(document: Document) -> Iterator[InventoryProblem]:
             what = f"`api: {api}` works over ssh, but node '{name}' has `ssh: none`"
             remedy = "declare `ssh:` for the node, or remove `api`"
             yield InventoryProblem(("nodes", name, "api"), what, remedy)
-        if section(document, "nodes", name, "may_break"):
-            what = f"'{name}' has `may_break` but `ssh: none`, so {_NO_UNDO}"
-            remedy = "declare `ssh:` for the node, or remove `may_break`"
-            yield InventoryProblem(("nodes", name, "may_break"), what, remedy)
     places: list[Path] = [
         (key, name) for key in ("mounts", "canaries") for name, _ in entries(document, key)
     ]

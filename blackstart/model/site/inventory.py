@@ -34,6 +34,7 @@ from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.site.monitors import Monitors
 from blackstart.model.site.out_of_band import Ipmi, Redfish
 from blackstart.model.site.power_switch import PowerSwitch
+from blackstart.model.site.reboot_command import RebootCommand
 from blackstart.model.site.sections import (
     Address,
     AddressV4,
@@ -304,6 +305,8 @@ class Node(InventorySection):
     """Access to the node's BMC over IPMI."""
     power_switch: PowerSwitch | None = None
     """A smart plug or PDU outlet that cuts the node's power in drills, instead of a BMC."""
+    reboot_command: RebootCommand | None = None
+    """Your command that reboots a node with ``ssh: none``, for the fault ``reboot``."""
     power_returns: Attestation | None = None
     """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
     BMC, or if its BMC does not report this setting."""

@@ -49,7 +49,7 @@ def probes_for(
     ssh port and for an unreadable CA.
     """
     return [
-        *_host_probes(inventory, runner, tunnels),
+        *host_probes(inventory, runner, tunnels),
         *_dns_probes(inventory, tunnels),
         *_dhcp_probes(inventory),
         *([_maas_probe(inventory, maas_controllers)] if maas_controllers else []),
@@ -58,9 +58,10 @@ def probes_for(
     ]
 
 
-def _host_probes(
+def host_probes(
     inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
+    """Yield the probe of each node and running guest: a ping if possible, or else a login."""
     sockets, may_ping = IcmpEchoSocket(), icmp.may_ping()
     timeout_s = inventory.probing.timeout
     hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]

@@ -248,6 +248,11 @@ class ProbeRunner:
             shortest = min(shortest, seconds)
         return shortest
 
+    def samples(self, subject: str) -> tuple[ProbeSample, ...]:
+        """Return the samples that the first probe of ``subject`` has taken so far."""
+        with self._lock:
+            return tuple(self._by_subject[subject][0].finalised_samples())
+
     def unprobed_since(self, at: float) -> set[str]:
         """Return the subjects with a working probe that has sent no request at ``at`` or later."""
         with self._lock:

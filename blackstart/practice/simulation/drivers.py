@@ -25,10 +25,11 @@ from blackstart.model.outages.samples import (
     certain_downtime_periods,
     longest_silence_s,
 )
-from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.outages.subjects import subject, subjects_of
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.imports import IDLE_MIB
+from blackstart.practice.simulation.reboot_command import SimulatedRebootCommand
 from blackstart.practice.simulation.shell import SimulatedShell, answer_libvirt_hooks_script
 from blackstart.practice.simulation.snapshot import (
     DAY_S,
@@ -192,11 +193,14 @@ class SimulatedProbeRunner:
     """Probes that sample the simulated site at every tick of its clock."""
 
     world: SimulatedSiteState
+    only: str | None = None
+    """The one subject to probe, instead of all."""
     _samples: dict[str, list[ProbeSample]] = field(default_factory=dict)
     _held_since: dict[str, float | None] = field(default_factory=dict)
 
     def start(self) -> None:
         names = [item.name for item in subjects_of(self.world.inventory)]
+        names = [self.only] if self.only else names
         self._samples = {name: [] for name in names if name not in self.world.lies.blind}
         self.world.clock.on_tick.append(self._sample_all)
 
@@ -223,6 +227,9 @@ class SimulatedProbeRunner:
         samples = self._samples[subject]
         down = certain_downtime_periods(samples, longest_silence_s(TICK_S))
         return bool(samples) and not samples[-1].ok and down[-1][0] <= since
+
+    def samples(self, subject: str) -> tuple[ProbeSample, ...]:
+        return tuple(self._samples.get(subject, ()))
 
     def subjects(self) -> frozenset[str]:
         return frozenset(self._samples)
@@ -414,6 +421,8 @@ def simulated_site(world: SimulatedSiteState) -> SiteDrivers:
         certificates=NullCertificateReader(),
         facts=lambda: snapshot(world),
         probes=lambda: SimulatedProbeRunner(world),
+        pings=lambda node: SimulatedProbeRunner(world, subject("node", node)),
+        start_reboot_command=partial(SimulatedRebootCommand, world),
         leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadManTimers(world),
         circumstances=SimulatedGuardFacts.for_healthy_site(inventory),

@@ -23,7 +23,7 @@ def _is_suitable_target(inventory: Inventory, fault: str, name: str, serving: st
     if name not in inventory.nodes:
         # DHCP and DNS servers have static addresses.
         return fault != "lease-renewal" or name not in _servers(inventory)
-    if inventory.ssh_of(name) is None or fault == "lease-renewal":
+    if fault == "lease-renewal":
         return False
     if kind_of(fault).cuts_network and not inventory.nodes[name].controllers:
         return False

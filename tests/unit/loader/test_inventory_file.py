@@ -105,7 +105,7 @@ def test_inventory_that_allows_faults_on_a_node_without_ssh_is_rejected() -> Non
     text = RIGHT.replace("    budget: 2m\n", broken)
     text = text.replace("    api: proxmox\n", "    api: proxmox\n    ssh: none\n")
     assert [line.partition(";")[0] for line in answer(text)] == [
-        "16: 'a1' has `may_break` but `ssh: none`, so no fault could be undone",
+        "17: node 'a1' has `ssh: none` and no command that reboots it",
         "38: 'box' has `may_break`, but its node has `ssh: none`, so no fault could be undone",
     ]
 

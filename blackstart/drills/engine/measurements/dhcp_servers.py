@@ -8,12 +8,14 @@ from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.faults.dhcp_return import AWAITED_SERVERS, has_dhcp_service
+from blackstart.drills.faults.router_clients import is_dhcp_appliance
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.dhcp_offers_work import changes_by_server, judge_offers
 from blackstart.drills.safety.open_faults import REOPENED
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.model.outages.impact import impact
+from blackstart.model.outages.subjects import subject
 from blackstart.model.results import dhcp_results
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -26,6 +28,9 @@ from blackstart.runtime.invocation import blackstart_command
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_UNITS})
 _RENEWING_UNITS = frozenset({*_DHCP_UNITS, *DNS_SERVER_UNITS})
+_APPLIANCE_HINT = (
+    "to test that, give a client a consent to `lease-renewal`, on a node with `after_restart: true`"
+)
 
 
 def restarts_dhcp_or_maas(plan: FaultPlan) -> bool:
@@ -99,14 +104,15 @@ class DhcpServerReporter(Measurement):
 
     def _is_affected(self, server: str) -> bool:
         affected = (self.drill.plan.target, *self.drill.plan.blast_radius, *self._hosts_down)
-        return self.site.inventory.dhcp[server].host in affected
+        host = self.site.inventory.dhcp[server].host
+        return host in affected or subject("dhcp", server) in affected
 
     def _was_restarted(self, server: str) -> bool:
         host = self.site.inventory.dhcp[server].host
         plan = self.drill.plan
         kind = kind_of(plan.fault)
         if kind.reboots or kind.stops_guest:
-            return host in self._hosts_down
+            return host in self._hosts_down or subject("dhcp", server) in plan.blast_radius
         return host == plan.target and restarts_dhcp_or_maas(plan)
 
     def _lease_s(self, server: str) -> int | None:
@@ -119,6 +125,8 @@ class DhcpServerReporter(Measurement):
         """Name the consent that makes a client renew, in the drills that have renewals."""
         inventory = self.site.inventory
         plan = self.drill.plan
+        if is_dhcp_appliance(inventory, plan.target):
+            return "" if hosts_renewing_after_restart(inventory) else _APPLIANCE_HINT
         if plan.fault != "guest-reboot" and _RENEWING_UNITS.isdisjoint(plan.stopped_units):
             return ""
         clients = [*_clients_with_login(inventory, self.drill.before, server)]

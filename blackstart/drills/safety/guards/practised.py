@@ -6,13 +6,21 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from blackstart.drills.faults.base import REBOOT_COMMAND, FaultPlan
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
 from blackstart.drills.safety.guards.switches import require_proven_switches
-from blackstart.drills.safety.journal import first_entries, journals, read, recorded_verdict
+from blackstart.drills.safety.journal import (
+    ParsedDrillJournal,
+    first_entries,
+    journals,
+    read,
+    recorded_verdict,
+)
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import STEP, FaultStrength
@@ -42,12 +50,16 @@ class PassedAttendedRunsGuard:
         if not terms.unattended:
             return SafetyGuardApproval(WATCHED if terms.watched else UNWATCHED)
         site, strength = request.site.inventory.site, request.plan.strength
-        passed = count_watched_passes(terms.drills, site, terms.scenario, strength, terms.test_id)
+        passed = count_watched_passes(
+            terms.drills, site, terms.scenario, strength, terms.test_id, plan=request.plan
+        )
         if passed >= NEEDED:
             return SafetyGuardApproval(
                 f"this drill has passed {NEEDED} times while a person watched"
             )
         values = f" with at least {strength.describe()}" if strength.values else ""
+        if request.plan.reboot_command_hash is not None:
+            values += " with the present `reboot_command`"
         if terms.schedule:
             return (
                 f"{terms.scenario} has {passed} of {NEEDED} attended passes{values}; "
@@ -60,13 +72,20 @@ class PassedAttendedRunsGuard:
         )
 
 
-def count_watched_passes(
-    drills: Path, site: str, scenario: str, strength: FaultStrength | None = None, test_id: str = ""
+def count_watched_passes(  # noqa: PLR0913
+    drills: Path,
+    site: str,
+    scenario: str,
+    strength: FaultStrength | None = None,
+    test_id: str = "",
+    *,
+    plan: FaultPlan | None = None,
 ) -> int:
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
-    A test with several drills counts once. A pass below ``strength`` or with a damaged journal does
-    not count. Raises ``JournalError`` if the directory cannot be read.
+    A test with several drills counts once. A pass does not count if it was below ``strength``, used
+    another reboot command than ``plan``, or has a damaged journal. Raises ``JournalError`` if the
+    directory cannot be read.
     """
     passes: set[str] = set()
     for journal, begin in journals_of_scenario(drills, site, scenario, test_id):
@@ -78,6 +97,8 @@ def count_watched_passes(
             reading = read(journal)
         except JournalError:
             continue
+        if plan is not None and _recorded_command_hash(reading, plan) != plan.reboot_command_hash:
+            continue
         values, test = (
             steps[-1].data if (steps := reading.of(step)) else {}
             for step in (STEP, multi_drill.STEP)
@@ -86,6 +107,15 @@ def count_watched_passes(
         if recorded_verdict(reading) is Verdict.PASS and is_strong:
             passes.add(test.get("decided_in", journal.parent.name))
     return len(passes)
+
+
+def _recorded_command_hash(reading: ParsedDrillJournal, plan: FaultPlan) -> object:
+    """Return the hash of the reboot command that a journal has for a plan's fault and target."""
+    for entry in reading.of(PLANNED):
+        stored = entry.data["plan"]
+        if (stored.get("fault"), stored.get("target")) == (plan.fault, plan.target):
+            return stored.get("parameters", {}).get(REBOOT_COMMAND)
+    return None
 
 
 def journals_of_scenario(

@@ -1,0 +1,22 @@
+"""A node's reboot command in a simulated world. No real command runs."""
+
+from __future__ import annotations
+
+from blackstart.drivers.base import CommandResult
+from blackstart.practice.simulation.world import SimulatedSiteState
+
+
+class SimulatedRebootCommand:
+    """A command that has rebooted its node, unless the world swallows reboots."""
+
+    def __init__(self, world: SimulatedSiteState, node: str) -> None:
+        world.commands.append((node, "reboot command"))
+        if not world.lies.reboot_swallowed:
+            world.restart(node)
+
+    def wait(self, timeout_s: float) -> CommandResult:  # noqa: ARG002
+        """Return a success."""
+        return CommandResult(0, "", "")
+
+    def close(self) -> None:
+        """Do nothing, since no process runs."""

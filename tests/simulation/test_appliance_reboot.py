@@ -1,0 +1,268 @@
+"""Reboots of a router without a login: by the owner's command, a power switch or a BMC."""
+
+import math
+from contextlib import suppress
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from blackstart import default_invariants, power_cut, reboot, renew_leases_from
+from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
+from blackstart.drivers.base import CommandResult
+from blackstart.errors import Refusal, UsageError
+from blackstart.loader.inventory import parse
+from blackstart.practice.simulation.failure_modes import SimulatedFailures
+from blackstart.practice.simulation.snapshot import SimulatedGuardFacts
+from blackstart.practice.simulation.world import SimulatedSiteState
+from blackstart.reports.drill.summary import stored_summary
+from blackstart.reports.drill.terminal import brief_result_lines
+from tests.support.drills.harness import Harness
+from tests.support.sites.simulated import site_of
+
+CONSENT = {"until": "2099-12-31"}
+BMC = {"url": "https://10.0.0.41", "system": "1", "user": "ops", "password": "env:BMC"}
+COMMAND = {"reboot_command": {"run": "ssh router reboot"}, "may_break": {"reboot": CONSENT}}
+KUBERNETES = {"k3s": {"servers": ["router"], "kubeconfig": "file:/kubeconfig"}}
+
+
+def inventory_of(router=COMMAND, client=None, **sections):
+    document = {
+        "site": "home",
+        "domain": "home.test",
+        "hold": "5s",
+        "nodes": {
+            "router": {"address": "10.0.0.1", "ssh": "none", "boot_budget": "2m", **router},
+            "server": {"address": "10.0.0.10", "role": "host", **(client or {})},
+        },
+        "dhcp": {"lan": {"address": "10.0.0.1", "interface": "eth0"}},
+        "dns": {
+            "servers": {"lan": {"address": "10.0.0.1"}},
+            "names": {"server.home.test": {"addresses": ["10.0.0.10"]}},
+        },
+        **sections,
+    }
+    return parse(yaml.safe_dump(document), "home.yaml")
+
+
+def harness_of(root, inventory=None, **failures):
+    world = SimulatedSiteState(inventory or inventory_of(), SimulatedFailures(**failures))
+    return Harness(root, world, site_of(world))
+
+
+def run(harness, fault=None, name="one", **options):
+    drill = harness.drill(name, attended=True)
+    drill = Drill(harness.site, replace(drill.options, **options), harness.watcher)
+    inventory = harness.world.inventory
+    renewals = renew_leases_from(inventory, "router")
+    with suppress(DrillFailed, DrillUnproven), drill.fault(fault or reboot("router"), *renewals):
+        drill.recovers(*default_invariants(inventory))
+    return harness.verdict(name)
+
+
+def output(harness):
+    directory = harness.drills / "one"
+    return " ".join(" ".join(brief_result_lines(stored_summary(directory), directory)).split())
+
+
+def proof(harness):
+    return harness.journal().of("fault.active")[0].data["proof"]
+
+
+class ScriptedCommand:
+    """A command that ends with ``result``, or never, and runs ``effect`` after a delay."""
+
+    def __init__(self, harness, result, effect=None, delay_s=0.0):
+        self.result = result
+        self.is_closed = False
+        self._clock = harness.world.clock
+        self._effect = effect
+        self._delay_s = delay_s
+        harness.given = replace(harness.given, start_reboot_command=self._start)
+
+    def _start(self, node):
+        due_at = self._clock.now + self._delay_s
+
+        def run_effect():
+            if self._effect and self._clock.now >= due_at:
+                effect = self._effect
+                self._effect = None
+                effect()
+
+        self._clock.on_tick.append(run_effect)
+        return self
+
+    def wait(self, timeout_s):
+        return self.result
+
+    def close(self):
+        self.is_closed = True
+
+
+def silence_router(world, seconds):
+    world.nodes["router"].up_at = world.clock.now + seconds
+
+
+def test_reboot_by_command_passes_and_names_its_evidence(tmp_path):
+    harness = harness_of(tmp_path, inventory_of({**COMMAND, "out_of_band": BMC}))
+    assert run(harness) == "pass"
+    assert [command for host, command in harness.world.commands if "power" in command] == []
+    assert "the reboot of router is confirmed by an outage" in proof(harness)
+    assert "give a client a consent to `lease-renewal`" in output(harness)
+    assert not [note for note in harness.watcher.notes if note.startswith("rescue: ssh")]
+
+
+def test_plan_does_not_run_the_command(tmp_path):
+    harness = harness_of(tmp_path)
+    run(harness, plan_only=True)
+    assert ("router", "reboot command") not in harness.world.commands
+
+
+@pytest.mark.parametrize("result", [None, CommandResult(255, "", "Connection closed")])
+def test_late_reboot_passes_although_its_command_hangs_or_fails(tmp_path, result):
+    harness = harness_of(tmp_path)
+    command = ScriptedCommand(harness, result, lambda: harness.world.restart("router"), 70.0)
+    assert run(harness) == "pass"
+    assert command.is_closed
+
+
+@pytest.mark.parametrize(("silent_s", "text"), [(0, "missed no ping"), (1, "missed at most")])
+def test_command_without_a_reboot_is_unproven(tmp_path, silent_s, text):
+    harness = harness_of(tmp_path)
+    success = CommandResult(0, "", "")
+    ScriptedCommand(harness, success, lambda: silence_router(harness.world, silent_s), 10.0)
+    assert run(harness) == "unproven"
+    assert text in output(harness)
+    assert harness.open() == ()
+
+
+@pytest.mark.parametrize(("exit_code", "is_awaited"), [(127, False), (255, True)])
+def test_failed_command_is_reported_with_its_output(tmp_path, exit_code, is_awaited):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, CommandResult(exit_code, "", "no luck\n"))
+    assert run(harness) == "unproven"
+    assert f"exited with code {exit_code} (no luck)" in output(harness)
+    assert (harness.world.elapsed_s > 120) is is_awaited
+
+
+def test_router_that_stays_down_fails_until_recover_sees_it(tmp_path):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, None, lambda: harness.world.restart("router", math.inf))
+    assert run(harness) == "fail"
+    assert [result.proof.holds for result in harness.recover()] == [False]
+    harness.world.schedule_boot("router", harness.world.clock.now)
+    assert [result.proof.holds for result in harness.recover()] == [True]
+    assert harness.open() == ()
+
+
+def test_interrupted_drill_waits_for_the_pending_reboot(tmp_path):
+    harness = harness_of(tmp_path)
+    command = ScriptedCommand(harness, None, lambda: harness.world.restart("router"), 50.0)
+
+    def interrupt(timeout_s):
+        raise KeyboardInterrupt
+
+    command.wait = interrupt
+    with pytest.raises(KeyboardInterrupt):
+        run(harness)
+    assert command.is_closed
+    assert harness.world.bitten == ["boot router"]
+    assert harness.world.answers_ping("router")
+    assert harness.open() == ()
+
+
+def test_kubernetes_boot_id_confirms_the_reboot(tmp_path):
+    harness = harness_of(tmp_path, inventory_of(**KUBERNETES))
+    assert run(harness) == "pass"
+    assert "confirmed by its Kubernetes Node: boot ID boot-" in proof(harness)
+
+
+def test_outage_of_a_ready_node_with_its_old_boot_id_is_no_reboot(tmp_path):
+    harness = harness_of(tmp_path, inventory_of(**KUBERNETES))
+    ScriptedCommand(harness, None, lambda: silence_router(harness.world, 20.0))
+    assert run(harness) == "unproven"
+    assert "still has boot ID" in output(harness)
+
+
+def test_outage_confirms_the_reboot_if_kubernetes_stays_down(tmp_path):
+    harness = harness_of(tmp_path, inventory_of(**KUBERNETES))
+    site = harness.given
+    harness.given = replace(
+        site,
+        kubernetes_boot_id=lambda node: None if harness.world.bitten else "old",
+        facts=lambda: site.facts().model_copy(update={"k3s": None} if harness.world.bitten else {}),
+    )
+    assert run(harness) != "pass"
+    assert proof(harness).endswith("its Kubernetes Node has reported no new boot ID")
+
+
+@pytest.mark.parametrize(
+    "control",
+    [
+        {"out_of_band": BMC},
+        {"power_switch": {"shelly": {"address": "10.0.0.50"}}},
+        {"power_switch": {"fence": {"agent": "fence_apc", "options": {"ip": "10.0.0.50"}}}},
+    ],
+)
+@pytest.mark.parametrize(("is_ignored", "verdict"), [(False, "pass"), (True, "unproven")])
+def test_power_cut_is_confirmed_without_a_login(tmp_path, control, is_ignored, verdict):
+    inventory = inventory_of({**COMMAND, **control, "may_break": {"power-cut": CONSENT}})
+    harness = harness_of(tmp_path, inventory, power_swallowed=is_ignored)
+    assert run(harness, power_cut("router")) == verdict
+    assert ("confirmed by an outage" in " ".join(harness.watcher.notes)) is not is_ignored
+    assert ("router", "reboot command") not in harness.world.commands
+    assert harness.open() == ()
+
+
+def test_consent_to_a_reboot_does_not_allow_a_power_cut(tmp_path):
+    harness = harness_of(tmp_path, inventory_of({**COMMAND, "out_of_band": BMC}))
+    with pytest.raises(Refusal, match="router has not opted in to power-cut"):
+        run(harness, power_cut("router"))
+
+
+def test_reboot_without_a_command_is_refused(tmp_path):
+    harness = harness_of(tmp_path, inventory_of({"out_of_band": BMC}))
+    with pytest.raises(Refusal, match="add `reboot_command"):
+        run(harness)
+
+
+def test_changed_command_loses_its_attended_passes(tmp_path):
+    harness = harness_of(tmp_path)
+    for name in ("one", "two", "three"):
+        assert run(harness, name=name, scenario="reboot", watched=True) == "pass"
+    assert run(harness, name="four", scenario="reboot", unattended=True) == "pass"
+    changed = harness_of(tmp_path, inventory_of({**COMMAND, "reboot_command": {"run": "other"}}))
+    changed.world.clock.sleep(harness.world.clock.now)
+    with pytest.raises(Refusal, match="0 of the required 3 times with the present `reboot_comm"):
+        run(changed, name="five", scenario="reboot", unattended=True)
+
+
+def test_router_on_the_path_to_another_node_is_refused(tmp_path, monkeypatch):
+    harness = harness_of(tmp_path)
+    local = SimulatedGuardFacts.for_healthy_site(harness.world.inventory).describe_local_machine()
+    router = harness.world.inventory.nodes["router"].address
+    monkeypatch.setattr(type(local.value), "gateway_to", lambda self, address: router)
+    with pytest.raises(Refusal, match=r"own-path: the route to .* leads through router"):
+        run(harness)
+
+
+@pytest.mark.parametrize("after_restart", [True, False])
+def test_only_consenting_clients_renew_after_the_reboot(tmp_path, after_restart):
+    consent = {"lease-renewal": CONSENT | {"after_restart": after_restart}}
+    harness = harness_of(tmp_path, inventory_of(client={"may_break": consent, "out_of_band": BMC}))
+    assert run(harness) == "pass"
+    assert ("server" in output(harness).partition("renewed afterwards")[2][:40]) is after_restart
+    assert renew_leases_from(harness.world.inventory, "server") == ()
+
+
+@pytest.mark.parametrize(
+    ("router", "client", "error"),
+    [
+        ({"may_break": {"reboot": CONSENT}}, {}, "no command that reboots it; add `reboot_command"),
+        ({"may_break": {"cpu-load": CONSENT}}, {}, "cpu-load needs a login.*reboot and power-cut"),
+        ({}, COMMAND, "its `reboot_command` would never run; remove"),
+    ],
+)
+def test_inventory_rejects_what_cannot_work(router, client, error):
+    with pytest.raises(UsageError, match=error):
+        inventory_of(router, client)
