@@ -43,6 +43,10 @@ RELOAD_TIMEOUT_S = paced(60.0)
 MIN_FREE_KIB = 256
 MIN_FREE_INODES = 16
 STORAGE_TEST = """\
+command -v systemctl >/dev/null || {{ echo "it does not run systemd"; exit 0; }}
+case $(readlink -f {units}) in
+  */nix/store/*) echo "NixOS keeps {units} read-only; drill a reboot instead"; exit 0 ;;
+esac
 for path in {paths}; do
   while [ ! -d "$path" ]; do path=$(dirname "$path"); done
   usage=$(stat -f -c '%b %f %S %c %d' "$path") || exit
@@ -149,7 +153,7 @@ class DeadManTimerDriver:
     def storage_problems(self, host: str) -> tuple[str, ...]:
         """Describe why a host could not store a dead-man timer. Raises ``DriverError``."""
         script = STORAGE_TEST.format(
-            paths=f"{RUN} {HOME} {UNITS}", kib=MIN_FREE_KIB, inodes=MIN_FREE_INODES
+            paths=f"{RUN} {HOME} {UNITS}", units=UNITS, kib=MIN_FREE_KIB, inodes=MIN_FREE_INODES
         )
         result = self.runner.run(host, "sh -s", timeout_s=COMMAND_TIMEOUT_S, stdin=script)
         if not result.ok:

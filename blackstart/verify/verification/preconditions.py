@@ -47,6 +47,7 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.observed import propagate_unknown
+from blackstart.observe.probes.once import probe_once
 from blackstart.runtime.redaction import mask
 
 WORK, LOCKS = "no_work_is_interrupted", "no_guest_in_use_is_locked"
@@ -129,7 +130,7 @@ def find_silent_machines(site: SiteDrivers) -> Problems:
         for name in nodes_without_login(inventory)
         if not is_nas_without_login(inventory, name) and not hosts_guests(inventory, name)
     ]
-    return {WATCHED: probe_problems(site, subjects)} if subjects else {}
+    return {WATCHED: [*probe_problems(probe_once(site, subjects))]} if subjects else {}
 
 
 def _read_what_answers(

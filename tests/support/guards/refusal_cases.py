@@ -69,6 +69,14 @@ class Dead(SimulatedPowerDriver):
         raise Unreachable("connection refused")
 
 
+def nas_without_login_as_target(drills: Path) -> SafetyGuardContext:
+    """Return a request to take down a NAS that has no login."""
+    inventory = small_site()
+    nas = inventory.nodes["a2"].model_copy(update={"role": "nas", "ssh": "none"})
+    inventory = inventory.model_copy(update={"nodes": inventory.nodes | {"a2": nas}})
+    return planned(request_for(drills, inventory=inventory), target="a2", nodes_down=("a2",))
+
+
 def halted(drills: Path, text: str | None = None) -> SafetyGuardContext:
     """A site whose drills somebody has stopped; ``text``: what is left of who that was."""
     halt.halt(drills / "leases", "lab", "guests are coming")
@@ -156,6 +164,7 @@ REFUSED: Mapping[str, Asked] = {
     "healthy": lambda drills: request_for(
         drills, spoil=lambda world: setattr(world.guests["box"], "up_at", None)
     ),
+    "no-login": nas_without_login_as_target,
     "blockers": with_blocker,
     "alerts": monitored(alerts=[DISK]),
     "quorum": lambda drills: request_for(drills, lies=SimulatedFailures(votes=2)),

@@ -35,6 +35,7 @@ from blackstart.model.site.without_ssh import (
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.snapshots.facts import Mount, Observed
 from blackstart.model.values.ip_addresses import canonical_address
+from blackstart.observe.probes.once import probe_once
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 
@@ -215,7 +216,7 @@ def _failed_probes(request: SafetyGuardContext, nodes: tuple[str, ...]) -> list[
     subjects = [subject("node", name) for name in nodes]
     served = (name for node in nodes for name in subjects_on(inventory, node))
     subjects += (name for name in served if name.startswith(("dns/", "service/")))
-    problems = probe_problems(request.site, subjects)
+    problems = probe_problems(probe_once(request.site, subjects))
     return [problem.text for problem in problems if problem.effect is PreconditionSeverity.BLOCKS]
 
 

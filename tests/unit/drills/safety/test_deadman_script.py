@@ -19,6 +19,7 @@ from blackstart.drills.faults.on_host import run_guarded
 from blackstart.drills.safety import deadman as safety
 from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer, deadman_files
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected
 from blackstart.model.faults import deadman as model
@@ -329,6 +330,23 @@ class TestFullFileSystem:
         host.program("stat", f"#!/bin/sh\n{full}\n")
         problems = [text.partition(";")[0] for text in driver.storage_problems("pve1")]
         assert problems == ([f"{host.root}/run {problem}"] if problem else [])
+
+
+def test_timer_cannot_be_stored_in_the_store_of_nixos(host: Host) -> None:
+    units = host.root / "nix/store/system-units"
+    units.parent.mkdir(parents=True)
+    (host.root / "units").rename(units)
+    (host.root / "units").symlink_to(units)
+    (problem,) = DeadManTimerDriver(host).storage_problems("pve1")
+    assert problem.startswith("NixOS keeps")
+
+
+def test_timer_cannot_be_stored_without_systemd(tmp_path: Path, monkeypatch) -> None:
+    for program in ("sh", "timeout"):
+        (tmp_path / program).symlink_to(shutil.which(program))
+    monkeypatch.setenv("PATH", str(tmp_path))
+    driver = DeadManTimerDriver(LocalCommandRunner(("unraid",), None))
+    assert driver.storage_problems("unraid") == ("it does not run systemd",)
 
 
 def test_fired_timer_undoes_the_fault_although_its_lease_is_valid(host: Host) -> None:

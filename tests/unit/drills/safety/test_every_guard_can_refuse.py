@@ -87,7 +87,7 @@ UNSEEN: Mapping[str, Asked] = {
     "drift": lambda drills: drifted(request_for(drills), CommandResult(1, "", "I/O error")),
 }
 """What those that ask somebody themselves cannot see; the others judge the site's facts."""
-OF_FACTS = frozenset({"guest-identity", "healthy", "quorum", "guest-locks"})
+OF_FACTS = frozenset({"guest-identity", "healthy", "no-login", "quorum", "guest-locks"})
 TOLD = frozenset({"armed", "consent", "window", "never-down", "witness", "blockers"})
 """They look at nothing but the terms, the plan and the inventory, which are always there."""
 
