@@ -84,10 +84,11 @@ UNSEEN: Mapping[str, Asked] = {
         drills, Mock(side_effect=Unreachable("no route"))
     ),
     "own-path": among(machine=unavailable()),
+    "no-login": REFUSED["no-login"],
     "drift": lambda drills: drifted(request_for(drills), CommandResult(1, "", "I/O error")),
 }
 """What those that ask somebody themselves cannot see; the others judge the site's facts."""
-OF_FACTS = frozenset({"guest-identity", "healthy", "no-login", "quorum", "guest-locks"})
+OF_FACTS = frozenset({"guest-identity", "healthy", "quorum", "guest-locks"})
 TOLD = frozenset({"armed", "consent", "window", "never-down", "witness", "blockers"})
 """They look at nothing but the terms, the plan and the inventory, which are always there."""
 
