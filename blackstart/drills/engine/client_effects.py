@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.faults.base import COMBINED, FaultPlan
 from blackstart.drills.safety.options import DrillOptions
@@ -12,6 +13,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
+from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.collect.dhcp_clients import read_addresses
 
@@ -37,7 +39,15 @@ def with_client_effects(
         length = format_duration(stall_s)
         return plan.with_notice(f"with confirmations and retries, clients stall for about {length}")
 
-    return [complete(plan) for plan in plans]
+    return [complete(_with_clients_of_nas_guests(site, plan)) for plan in plans]
+
+
+def _with_clients_of_nas_guests(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
+    """Add the mounts that go down with a guest to the blast radius."""
+    guests = site.inventory.guests.keys() & hosts_shut_down(plan, site.inventory)
+    mounts = mounts_to_probe(site.inventory).items()
+    clients = [subject("mount", name) for name, mount in mounts if mount.server in guests]
+    return replace(plan, blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))))
 
 
 def _with_lease_clients(site: SiteDrivers, plan: FaultPlan, outage_s: float) -> FaultPlan:

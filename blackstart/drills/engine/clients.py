@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.drills.engine.fault_windows import failing_shares
+from blackstart.drills.engine.fault_windows import failing_shares, hosts_shut_down
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import twin_advice
 from blackstart.drills.safety.options import DrillOptions
@@ -41,7 +41,8 @@ def describe_share_readers(
 ) -> Iterator[str]:
     """Yield the lines for a plan that makes reads of a share fail: its readers, and their risk."""
     inventory = site.inventory
-    serves_shares = any(mount.server in plan.nodes_down for mount in inventory.mounts.values())
+    down = hosts_shut_down(plan, inventory)
+    serves_shares = any(mount.server in down for mount in inventory.mounts.values())
     if site.twin or not (kind_of(plan.fault).interrupts_shares or serves_shares):
         return
     states, _ = survey_states(site)

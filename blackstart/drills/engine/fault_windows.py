@@ -62,6 +62,13 @@ class FaultPlanWithTimestamps:
         )
 
 
+def hosts_shut_down(plan: FaultPlan, inventory: Inventory) -> tuple[str, ...]:
+    """Return the nodes and guests that a fault reboots, stops or switches off."""
+    stopped = (plan.target,) if kind_of(plan.fault).stops_guest else ()
+    guests = [name for name in stopped if name in inventory.guests]
+    return impact(SimpleDisruptiveOperation(plan.nodes_down, guests), inventory).hosts
+
+
 def failing_shares(
     plan: FaultPlan, host: str, inventory: Inventory, states: Mapping[str, HostState]
 ) -> tuple[str, ...]:
@@ -70,7 +77,7 @@ def failing_shares(
     declared = {mount.path: mount for mount in affected if scope and mount.host == host}
     if scope == "exports":
         return tuple(declared)
-    down = impact(SimpleDisruptiveOperation(plan.nodes_down), inventory).hosts
+    down = hosts_shut_down(plan, inventory)
     if host in down:
         return ()
     servers = [(name, protocol) for name in down for protocol in PROTOCOLS.choices]

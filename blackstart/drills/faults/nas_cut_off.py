@@ -170,12 +170,13 @@ def cut_off_from_nas(client: str, nas: str | None = None) -> NasCutOffFault:
 
 
 def _simulated_mounts(host: SimulatedHostProtocol) -> str:
+    machines = host.inventory.nodes | host.inventory.guests
     rows = [
         {
             "target": mount.path,
             "source": f"{mount.server}:{mount.export}",
             "fstype": "nfs4" if mount.protocol == "nfs" else "cifs",
-            "options": f"rw,addr={host.inventory.nodes[mount.server].address}",
+            "options": f"rw,addr={machines[mount.server].address}",
         }
         for mount in host.inventory.mounts.values()
         if mount.host == host.name

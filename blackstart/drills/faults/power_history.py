@@ -40,6 +40,7 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.model.outages.subjects import subject
 from blackstart.model.results.fixes import labelled
+from blackstart.model.site.hosting import node_of
 from blackstart.pace import paced
 from blackstart.predict.power.setup import build_power_setup
 from blackstart.predict.power.simulate import play
@@ -95,7 +96,9 @@ class PowerSequenceFault:
         )
         stopped = {it.who for it in predicted.changes}
         mounts = (
-            subject("mount", name) for name, it in inventory.mounts.items() if it.server in stopped
+            subject("mount", name)
+            for name, mount in inventory.mounts.items()
+            if node_of(inventory, mount.server) in stopped
         )
         return FaultPlan(
             fault=self.name,

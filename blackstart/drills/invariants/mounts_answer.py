@@ -88,7 +88,7 @@ def _mount_problems(
 
 def _server_aliases(inventory: Inventory, server: str) -> frozenset[str]:
     """Return the names by which clients may refer to a server: name, address and DNS names."""
-    address = inventory.nodes[server].address
+    address = (inventory.nodes.get(server) or inventory.guests[server]).address
     names = inventory.dns.names.items() if inventory.dns else ()
     full = {name.rstrip(".") for name, declared in names if address in declared.addresses}
     short = {name.partition(".")[0] for name in full}

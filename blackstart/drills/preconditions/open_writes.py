@@ -122,9 +122,9 @@ class OpenWriteRiskAnalyzer:
             if (host, other.path) in declared
         }
         if outage.scope == "client":  # a declared automount may be idle
-            nodes = self.inventory.nodes
+            machines = self.inventory.nodes | self.inventory.guests
             servers |= {
-                (str(nodes[entry.server].address), entry.protocol) for entry in outage.mounts
+                (str(machines[entry.server].address), entry.protocol) for entry in outage.mounts
             }
             return (mount.address, mount.protocol) in servers
         is_same_server = mount.address in {address for address, _ in servers}

@@ -146,7 +146,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         reverted_by="blackstart.drills.faults.power_history:PowerSequenceFault",
     ),
     "nas-stop": FaultKind(
-        _NODE,
+        _HOST,
         module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="server",
@@ -155,7 +155,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         parameters=(NAS_DURATION, PROTOCOLS),
     ),
     "nas-block": FaultKind(
-        _NODE,
+        _HOST,
         module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="server",
@@ -163,7 +163,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         parameters=(NAS_DURATION, PROTOCOLS),
     ),
     "nas-stale": FaultKind(
-        _NODE,
+        _HOST,
         module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="exports",

@@ -174,10 +174,11 @@ def _to_undeclared_guest(
 
 
 def _to_mount_entry(inventory: Inventory, host: str, found: UndeclaredMount) -> NfsMount | None:
-    """Return the entry for an NFS or SMB mount whose server is a node."""
+    """Return the entry for an NFS or SMB mount whose server is a declared node or guest."""
     called = canonical_address(found.server).lower()
+    hosts = (*inventory.nodes, *without_undeclared_guests(inventory).guests)
     server = next(
-        (it for it in inventory.nodes if called in node_names_and_address(inventory, it)), None
+        (host for host in hosts if called in node_names_and_address(inventory, host)), None
     )
     protocol: Any = PROTOCOL_OF_TYPE.get(found.fstype)
     if server is None or protocol is None:

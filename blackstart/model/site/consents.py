@@ -24,6 +24,8 @@ from blackstart.model.site.inventory import Inventory
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
 _EXCLUDE_UNITS = "exclude_units"
+_ON_FILE_SERVER: tuple[Need, ...] = ("mounts",)
+"""The prerequisites of the faults that change a NAS, and so need its login too."""
 
 
 def _iter_consents(document: Document) -> Iterator[tuple[Kind, str, Document, str]]:
@@ -59,7 +61,10 @@ def _check_fault_prerequisites(document: Document) -> Iterator[InventoryProblem]
             continue
         declared, missing, remedy = _NEEDS[row.needs]
         path: Path = (kind, name, "may_break", fault)
-        if PROTOCOLS in row.parameters and (used := _protocols_served_by(document, name)):
+        if row.needs in _ON_FILE_SERVER and not _NEEDS["ssh"][0](document, name, body):
+            what, todo = (words.format(fault=fault, name=name) for words in _NEEDS["ssh"][1:])
+            yield InventoryProblem(path, what, todo)
+        elif PROTOCOLS in row.parameters and (used := _protocols_served_by(document, name)):
             allowed = section(body, "may_break", fault).get(PROTOCOLS.consent_key, ["nfs"])
             if isinstance(allowed, list | tuple) and not any(item in allowed for item in used):
                 what = f"the mounts from '{name}' use {used[0].upper()}, which this does not allow"
@@ -170,6 +175,8 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
         lacks_command = fault == "reboot" and inventory.nodes[name].reboot_command is None
         if row.needs_login or lacks_command:
             return False
+    if row.needs in _ON_FILE_SERVER and name in inventory.guests and not declared.ssh:
+        return False
     if row.needs is None or required_values(inventory, name, fault):
         return True
     document = {

@@ -74,6 +74,13 @@ def docker_hosts(inventory: Inventory) -> list[str]:
     return _sorted_names([*compose_hosts(inventory), *_declared_to_run(inventory, "docker")])
 
 
+def nas_hosts(inventory: Inventory) -> list[str]:
+    """Return the hosts that have ``role: nas``, or serve a declared mount."""
+    hosts = inventory.nodes | inventory.guests
+    by_role = (name for name, host in hosts.items() if host.role == "nas")
+    return _sorted_names([*by_role, *(mount.server for mount in inventory.mounts.values())])
+
+
 def _declared_to_run(inventory: Inventory, service: HostService) -> list[str]:
     hosts = inventory.nodes | inventory.guests
     return [name for name, host in hosts.items() if service in host.runs]

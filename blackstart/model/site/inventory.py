@@ -373,6 +373,8 @@ class Guest(InventorySection):
     """The faults that drills may inject into this guest. Any other fault is refused."""
     stand_ins: tuple[str, ...] = ()
     """The parts of this guest that are emulated rather than real, as text for reports."""
+    role: Literal["nas"] | None = None
+    """``nas`` for a storage server. It is optional if ``mounts`` names the guest as a server."""
 
 
 class NameServer(Hosted):
@@ -443,7 +445,7 @@ class NfsMount(InventorySection):
     path: Path
     """The mount point on that host."""
     server: str
-    """The node that exports the share."""
+    """The node or guest that exports the share."""
     export: Path
     """The path of the share as the client mounts it: ``EXPORT`` in ``SERVER:EXPORT``. For the SMB
     share ``//SERVER/media``, write ``/media``."""

@@ -260,11 +260,11 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[InventoryProbl
 
 
 def _check_mount_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
-    """Report mounts whose server is not a node, or whose host is not a node or a guest with ssh."""
-    nodes, guests = set(section(document, "nodes")), set(section(document, "guests"))
+    """Report mounts whose server or host is not declared, or whose host is a guest without ssh."""
+    known = {*section(document, "nodes"), *section(document, "guests")}
     closed = {name for name, guest in entries(document, "guests") if guest.get("ssh") is not True}
     for name, mount in entries(document, "mounts"):
-        for key, known in (("server", nodes), ("host", nodes | guests)):
+        for key in ("server", "host"):
             value = text(mount, key)
             if value is not None and value not in known:
                 what = f"mount {name} names {key} '{value}', which is not declared"

@@ -92,8 +92,8 @@ def is_nas_without_login(inventory: Inventory, host: str) -> bool:
 
 
 def node_names_and_address(inventory: Inventory, host: str) -> frozenset[str]:
-    """Return a node's name, address and DNS names, in lower case, as its clients may use them."""
-    address = str(inventory.nodes[host].address)
+    """Return a host's name, address and DNS names, in lower case, as its clients may use them."""
+    address = str((inventory.nodes.get(host) or inventory.guests[host]).address)
     declared = inventory.dns.names.items() if inventory.dns else ()
     names = {address, host, f"{host}.{inventory.domain}"}
     names |= {name for name, item in declared if address in map(str, item.addresses)}

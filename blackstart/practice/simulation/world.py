@@ -24,7 +24,7 @@ from blackstart.model.hypervisors.guest_ids import (
     proxmox_cluster_members,
 )
 from blackstart.model.outages.subjects import MAAS_API, guest_hosting_subject
-from blackstart.model.site.hosting import docker_hosts, has_guests, maas_hosts
+from blackstart.model.site.hosting import docker_hosts, has_guests, maas_hosts, nas_hosts
 from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.practice.simulation.clock import BEGAN_AT, TICK_S, SimulatedClock
@@ -192,18 +192,21 @@ class SimulatedSiteState:
                 if (mount.server, mount.protocol) == (name, "nfs")
             ),
         )
-        units = GUEST_UNITS if node is None else tuple(self._units_of(name, node))
+        own_units = GUEST_UNITS if node is None else self._units_of(name, node)
+        units = (*own_units, *self._file_server_units(name))
         host.units = {unit: SimulatedSystemdUnit(part_of=PART_OF.get(unit)) for unit in units}
         host.exported = set(host.declared_exports)
         return host
 
-    def _units_of(self, name: str, node: Node) -> Iterator[str]:
-        """Yield the systemd units that a node would run, judging by the inventory."""
-        yield from hypervisor_of(self.inventory, name).units if node.api else ()
-        if node.role == "nas" or any(it.server == name for it in self.inventory.mounts.values()):
+    def _file_server_units(self, name: str) -> Iterator[str]:
+        if name in nas_hosts(self.inventory):
             yield from SERVING["nfs"]
         if (name, "smb") in {(it.server, it.protocol) for it in self.inventory.mounts.values()}:
             yield from SERVING["smb"]
+
+    def _units_of(self, name: str, node: Node) -> Iterator[str]:
+        """Yield the systemd units that a node would run, judging by the inventory."""
+        yield from hypervisor_of(self.inventory, name).units if node.api else ()
         if name in docker_hosts(self.inventory):
             yield from SERVING["compose"]
         has_maas_url = self.inventory.maas is not None and self.host_of_subject(MAAS_API) == name
@@ -363,7 +366,7 @@ class SimulatedSiteState:
         """Return the state in which a client would find this mount now."""
         server = self.hosts[mount.server]
         declared, port = self.declared_address(mount.server), PORTS[mount.protocol]
-        there = self.host_up(mount.server) and self.nodes[mount.server].address == declared
+        there = self.host_up(mount.server) and self.address_of(mount.server) == declared
         if not there or server.drops(None, port) or self.hosts[mount.host].drops(declared, port):
             return MountState.HANGS
         if mount.protocol == "smb":

@@ -84,6 +84,8 @@ def find_machine_at(builder: BootGraphBuilder, server: str) -> tuple[str, str | 
     short = fqdn.removesuffix(f".{inventory.domain}")
     if short in inventory.nodes:
         return part_id(BootGraphPartKind.NODE, short), f"inventory: nodes.{short}"
+    if short in inventory.guests:
+        return part_id(BootGraphPartKind.GUEST, short), f"inventory: guests.{short}"
     return builder.add_external_machine(server), None
 
 
@@ -323,13 +325,16 @@ def _add_mounts_not_in_fstab(builder: BootGraphBuilder) -> None:
                 evidence=(evidence,),
             )
         )
-        carrier = subject("guest", guest) if guest else subject("node", mount.host)
-        builder.add_dependency(declared, carrier, f"is mounted by {mount.host}", f"{evidence}.host")
-        builder.add_dependency(
-            declared, subject("node", mount.server), "is served by it", f"{evidence}.server"
-        )
+        client = _machine_part(builder, mount.host)
+        server = _machine_part(builder, mount.server)
+        builder.add_dependency(declared, client, f"is mounted by {mount.host}", f"{evidence}.host")
+        builder.add_dependency(declared, server, "is served by it", f"{evidence}.server")
         if guest is None:
             _note_if_never_mounted(builder, declared, mount)
+
+
+def _machine_part(builder: BootGraphBuilder, name: str) -> str:
+    return subject("node" if name in builder.given.inventory.nodes else "guest", name)
 
 
 def _note_if_never_mounted(builder: BootGraphBuilder, declared: str, mount: NfsMount) -> None:

@@ -19,6 +19,7 @@ from blackstart.model.hosts.power import (
     sleep_seconds,
 )
 from blackstart.model.results.cause import FindingRootCause
+from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory, PowerSupply
 from blackstart.model.values.observed import Observed
 from blackstart.model.values.text import join_with_and
@@ -378,7 +379,8 @@ def _file_servers_of(site: SiteUpsUnits, name: str) -> tuple[str, ...]:
     for mount in (facts.mounted.value if facts is not None else None) or ():
         if written := fstab.server_in(mount.source, mount.fstype):
             servers.add(resolve_machine_name(written, name, site.inventory, site.hosts))
-    return tuple(node for node in site.inventory.nodes if node in servers and node != name)
+    nodes = {node_of(site.inventory, server) for server in servers if server}
+    return tuple(node for node in site.inventory.nodes if node in nodes and node != name)
 
 
 def _build_monitor(host: str, facts: HostBootFacts, label: str, watched: WatchedUps) -> UpsMonitor:

@@ -66,8 +66,14 @@ def _count_storage_dependents(inventory: Inventory, node: str) -> int:
         new = {*_mount_clients(inventory, todo.pop())} - reached
         reached |= new
         todo += new
-    nas = any(inventory.nodes[it].role == "nas" for it in reached if it in inventory.nodes)
-    return len(reached) + (len(inventory.nodes) if nas else 0)
+    has_nas = any(_has_nas(inventory, name) for name in reached)
+    return len(reached) + (len(inventory.nodes) if has_nas else 0)
+
+
+def _has_nas(inventory: Inventory, node: str) -> bool:
+    """Return whether a node, or one of its running guests, has ``role: nas``."""
+    machines = inventory.nodes | inventory.guests
+    return any(machines[name].role == "nas" for name in (node, *_running_guests(inventory, node)))
 
 
 def _site_services(inventory: Inventory, node: str) -> Iterator[str]:
@@ -95,7 +101,7 @@ def _describe_reboot_impact(inventory: Inventory, node: str) -> Iterator[str]:
     yield from _site_services(inventory, node)
     if clients := _mount_clients(inventory, node):
         yield f"the mounts of {join_first_names(clients, 4)}"
-    elif inventory.nodes[node].role == "nas":
+    elif _has_nas(inventory, node):
         yield "its file shares"
     members = proxmox_cluster_members(inventory)
     if node in members and len(members) > 1:
