@@ -397,7 +397,13 @@ def _with_one_gap(findings: Iterable[Finding], node: str, inventory: Inventory) 
     """Replace what is unproven about a node without a login by one finding that blocks nothing."""
     is_appliance = node in appliances(inventory)
     reason = f"{node} has no login, so it is judged only by its probes and clients"
-    gap = {"severity": Severity.WARNING, "problem": reason, "touches": (inventory.site,)}
+    gap = {
+        "severity": Severity.WARNING,
+        "problem": reason,
+        "touches": (inventory.site,),
+        "because": None,
+        "fix": "",
+    }
     skipped = {"verdict": Verdict.PASS, "not_applicable": reason}
     results = []
     for finding in findings:
