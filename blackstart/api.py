@@ -42,6 +42,7 @@ from blackstart.drills.faults.reboot import has_booted, power_cut, reboot
 from blackstart.drills.faults.router_clients import renew_leases_from
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.faults.service_kill import kill_service
+from blackstart.drills.faults.service_server import restart_server, stop_server
 from blackstart.drills.faults.service_stop import stop_service
 from blackstart.drills.faults.service_target import kill_unit, restart_unit, stop_unit
 from blackstart.drills.faults.ups_shutdown import ups_shutdown
@@ -151,6 +152,7 @@ __all__ = [
     "renew_lease",
     "renew_leases_from",
     "reservations_kept",
+    "restart_server",
     "restart_service",
     "restart_unit",
     "restore_and_start_guests",
@@ -163,6 +165,7 @@ __all__ = [
     "stop_dhcp_until_leases_expire",
     "stop_guest",
     "stop_nas_file_server",
+    "stop_server",
     "stop_service",
     "stop_unit",
     "sync_maas_images",

@@ -5,22 +5,20 @@ from __future__ import annotations
 import pytest
 
 from blackstart import (
-    DHCP_SERVER_UNITS,
-    DNS_SERVER_UNITS,
     MAAS_UNITS,
     Drill,
     default_invariants,
     dns_stays_available,
     other_name_servers,
     stop_dhcp_until_leases_expire,
-    stop_service,
+    stop_server,
 )
 
 
 @pytest.mark.drill(fault="service-stop", serving="dhcp", budget="10m")
 def test_dhcp_away_for_longer_than_a_lease(drill: Drill, target_host: str) -> None:
     """DHCP is down until every lease has expired; afterwards each client gets its old address."""
-    with drill.fault(stop_dhcp_until_leases_expire(target_host, *DHCP_SERVER_UNITS, *MAAS_UNITS)):
+    with drill.fault(stop_server(target_host, "dhcp")):
         drill.recovers(*default_invariants(drill.inventory))
 
 
@@ -37,5 +35,5 @@ def test_maas_away_for_longer_than_a_lease(drill: Drill, target_host: str) -> No
 def test_name_server_away(drill: Drill, target_host: str) -> None:
     """While one name server is down, any others resolve every name; afterwards it does, too."""
     failover = [dns_stays_available()] if other_name_servers(drill.inventory, target_host) else []
-    with drill.fault(stop_service(target_host, *DNS_SERVER_UNITS, *MAAS_UNITS)):
+    with drill.fault(stop_server(target_host, "dns")):
         drill.recovers(*default_invariants(drill.inventory), *failover)

@@ -10,14 +10,13 @@ from __future__ import annotations
 import pytest
 
 from blackstart import (
-    DHCP_SERVER_UNITS,
-    DNS_SERVER_UNITS,
     MAAS_UNITS,
     Drill,
     default_invariants,
     reboot_guest,
     renew_all_leases,
     renew_lease,
+    restart_server,
     restart_service,
 )
 
@@ -40,9 +39,9 @@ def test_maas_guest_reboot(drill: Drill, target_guest: str) -> None:
 
 @pytest.mark.drill(fault="service-restart", serving="dhcp", budget="10m")
 def test_dhcp_restart(drill: Drill, target_host: str) -> None:
-    """Guests keep their addresses when a restart of dhcpd discards its run-time host entries."""
+    """Guests keep their addresses when the DHCP server restarts and rereads its configuration."""
     renewals = renew_all_leases(drill.inventory)
-    with drill.fault(restart_service(target_host, *DHCP_SERVER_UNITS, *MAAS_UNITS), *renewals):
+    with drill.fault(restart_server(target_host, "dhcp"), *renewals):
         drill.recovers(*default_invariants(drill.inventory))
 
 
@@ -50,7 +49,7 @@ def test_dhcp_restart(drill: Drill, target_host: str) -> None:
 def test_dns_restart(drill: Drill, target_host: str) -> None:
     """After a DNS server restarts, every name resolves again and leases are still renewed."""
     renewals = renew_all_leases(drill.inventory)
-    with drill.fault(restart_service(target_host, *DNS_SERVER_UNITS, *MAAS_UNITS), *renewals):
+    with drill.fault(restart_server(target_host, "dns"), *renewals):
         drill.recovers(*default_invariants(drill.inventory))
 
 

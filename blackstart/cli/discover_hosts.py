@@ -69,6 +69,7 @@ from blackstart.observe.discover.hosts import (
     ssh_hypervisors,
 )
 from blackstart.observe.discover.neighbours import resolvers_in_guests
+from blackstart.observe.discover.servers import Servers, find_servers
 from blackstart.observe.discover.services import DNS_PORT, is_dns_name
 from blackstart.pace import longer_timeouts, paced
 
@@ -85,8 +86,8 @@ NEEDS_PASSWORD = (
     "sudo needs a password, so containers and guests may be missing; "  # noqa: S105
     "run this on a terminal, or add --sudo-password file:PATH"
 )
-Guests = tuple[Domains, Observed[DiscoveredCluster] | None]
-"""The guests that a host reports: the ``domains`` and ``cluster`` fields of ``DiscoveredHost``."""
+Guests = tuple[Domains, Observed[DiscoveredCluster] | None, Servers]
+"""What runs on a host: the ``domains``, ``cluster`` and ``servers`` of ``DiscoveredHost``."""
 
 
 class SkippedHostMessage(str):
@@ -270,8 +271,10 @@ def read_hosts(  # noqa: PLR0912, PLR0913
                 files_only[target.address] = item.called
         else:
             host = DiscoveredHost(item.called, target.address, item.access, answer)
-            domains, cluster = guests[key]
-            host = replace(host, domains=domains, cluster=cluster, here=key in here)
+            domains, cluster, servers = guests[key]
+            host = replace(
+                host, domains=domains, cluster=cluster, servers=servers, here=key in here
+            )
             if target.is_stale:
                 on_stale(item, host)
             found.append(host if host.here else _with_host_key_alias(host, target))
@@ -329,7 +332,25 @@ def _survey_hosts(
             _list_guests(runner, answers),
             _read_proxmox_cluster(runner, answers) if pvesh else {},
         )
-        return answers, {it: (domains.get(it, NOT_ASKED), cluster.get(it)) for it in answers}
+        servers = _find_servers(runner, targets, answers)
+        return answers, {
+            key: (domains.get(key, NOT_ASKED), cluster.get(key), servers.get(key, {}))
+            for key in answers
+        }
+
+
+def _find_servers(
+    runner: CommandRunner,
+    targets: Mapping[str, SshTarget],
+    surveys: Mapping[str, HostDiscoveryFacts | DriverError],
+) -> dict[str, Servers]:
+    calls = {
+        key: partial(find_servers, runner, key, targets[key].address, survey)
+        for key, survey in surveys.items()
+        if isinstance(survey, HostDiscoveryFacts)
+    }
+    results = gather(calls, workers=WORKERS, timeout_s=ALL_S)
+    return {key: result for key, result in results.items() if not isinstance(result, DriverError)}
 
 
 def _has_timeouts(survey: HostDiscoveryFacts | DriverError) -> bool:

@@ -154,3 +154,8 @@ def test_dns_outage_passes_on_a_site_with_one_name_server(tmp_path: Path) -> Non
     )
     SCENARIOS["test_name_server_away"](harness.drill(budget_s=900.0), "dns1")
     assert harness.verdict() == "pass"
+
+
+def test_simulated_dns_restart_says_which_server_it_assumes(tmp_path: Path) -> None:
+    notes = run(tmp_path, "test_dns_restart", "dns1").watcher.notes
+    assert any("assumes that the DNS server is named.service on dns1" in note for note in notes)

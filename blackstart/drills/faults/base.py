@@ -40,6 +40,7 @@ ONLY_BY_NAME = "only_by_name"
 POWER_ON_ERRORS = "unwitnessed"
 PREDICTIONS = "foretold"
 REBOOT_COMMAND = "reboot_command"
+SERVED_PROTOCOLS = "serves"
 SERVICE = "service"
 SWITCHES = "switches"
 UNDECLARED = "undeclared"  # in ``FaultPlan.state_before``
@@ -139,6 +140,11 @@ class FaultPlan:
         """The service of a fault that always needs ``units:``, such as ``kill_unit``."""
         parameter = self.parameters.get(SERVICE)
         return ServiceTarget(self.target, **parameter) if parameter else None
+
+    @property
+    def served_protocols(self) -> tuple[str, ...]:
+        """What the service was found to serve (``dns``, ``dhcp``), if it was chosen for that."""
+        return tuple(self.parameters.get(SERVED_PROTOCOLS, ()))
 
     @property
     def targeted_services(self) -> tuple[str, ...]:

@@ -20,10 +20,14 @@ _LOCK = RUN
 """The directory that is locked during a stop. Until a stop has ended, the container counts as
 running, so an undo that did not wait for it would do nothing and yet be confirmed."""
 
+_DETACHED = "systemd-run --quiet --collect --wait --property=KillMode=process env -u INVOCATION_ID"
+"""Keeps Podman's processes from ending with the dead-man timer's unit, and from inheriting its OOM
+score. Without INVOCATION_ID, conmon moves to a scope of its own."""
 
-def inspect_command(container: str, template: str) -> str:
-    """Return the command that prints a Go template for a Docker container."""
-    return f"docker inspect --type container --format '{template}' '{container}'"
+
+def inspect_command(container: str, template: str, engine: str = "docker") -> str:
+    """Return the command that prints a Go template for a container."""
+    return f"{engine} inspect --type container --format '{template}' '{container}'"
 
 
 class StartContainerStep(UndoStep):
@@ -115,12 +119,7 @@ class RestoreContainerStep(UndoStep):
             return f"! {self.container.running_test()} || {restart}"
         if self.container.manager == "docker":
             return self.by_hand()
-        # Podman's processes must neither end with the dead-man timer's unit nor inherit its OOM
-        # score. Without INVOCATION_ID, conmon moves to a scope of its own.
-        return (
-            "systemd-run --quiet --collect --wait --property=KillMode=process "
-            f"env -u INVOCATION_ID {self.by_hand()}"
-        )
+        return f"{_DETACHED} {self.by_hand()}"
 
     def by_hand(self) -> str:
         verb = "restart" if self.joins else "start"
@@ -139,3 +138,27 @@ class RestoreContainerStep(UndoStep):
             )
             tests.append(f"[ {own} = {shared} ]")
         return " && ".join(tests)
+
+
+class RestartPodmanContainerStep(FaultStep):
+    """Restart a running Podman container."""
+
+    kind: Literal["restart-podman-container"] = "restart-podman-container"
+    name: ContainerName
+
+    @property
+    def _reference(self) -> ServiceReference:
+        return ServiceReference(manager="podman", name=self.name)
+
+    def cuts_network(self) -> bool:
+        return False
+
+    def possible(self) -> str:
+        """Return a shell test that succeeds if the container is running."""
+        return self._reference.running_test()
+
+    def command(self) -> str:
+        return f"{_DETACHED} podman restart '{self.name}'"
+
+    def undo(self) -> tuple[UndoStep, ...]:
+        return (RestoreContainerStep(container=self._reference),)

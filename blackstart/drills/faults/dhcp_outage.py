@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from blackstart.drills.faults.service_container import ContainerStopFault
 from blackstart.drills.faults.service_stop import ServiceStopFault
+from blackstart.drills.faults.service_unit import UnitStopFault
 from blackstart.drills.faults.units import full_unit_names
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
@@ -17,9 +19,10 @@ MARGIN_S = 30.0
 """Extra seconds, so that even a freshly renewed lease expires and its client notices."""
 
 
-@dataclass(frozen=True)
-class DhcpOutageFault(ServiceStopFault):
-    """Stop the first active one of ``units`` for longer than the leases that ``target`` grants."""
+class _OutlastsLeases:
+    """Makes a stop last longer than the leases that ``target`` grants."""
+
+    target: str
 
     def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Derive the duration from the lease time. Raises ``Rejected`` if that is unusable."""
@@ -32,6 +35,21 @@ class DhcpOutageFault(ServiceStopFault):
             (FaultParameterRequirement(DURATION.name, float(lease_s), expiry),),
             duration_s=lease_s + MARGIN_S,
         )
+
+
+@dataclass(frozen=True)
+class DhcpOutageFault(_OutlastsLeases, ServiceStopFault):
+    """Stop the first active one of ``units`` until all leases expire."""
+
+
+@dataclass(frozen=True)
+class UnitDhcpOutageFault(_OutlastsLeases, UnitStopFault):
+    """Stop a unit that ``units:`` allows until all leases expire."""
+
+
+@dataclass(frozen=True)
+class ContainerDhcpOutageFault(_OutlastsLeases, ContainerStopFault):
+    """Stop a Docker container until all leases expire."""
 
 
 def stop_dhcp_until_leases_expire(host: str, *units: str) -> DhcpOutageFault:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
-from blackstart.drills.faults.base import SERVICE, FaultPlan
+from blackstart.drills.faults.base import SERVED_PROTOCOLS, SERVICE, FaultPlan
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import SiteDrivers
@@ -15,8 +15,17 @@ from blackstart.observe.services import names
 _NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"
 
 
+@dataclass(frozen=True, eq=False)
 class ServiceFault(HostFault):
-    """A fault whose plan and undo include whatever goes down with its service."""
+    """A fault whose plan and undo include whatever goes down with its service.
+
+    Attributes:
+        served_protocols: What the service serves, if it was chosen for that.
+        choice_notice: The sentence that says why it was chosen.
+    """
+
+    served_protocols: tuple[str, ...] = field(default=(), kw_only=True)
+    choice_notice: str = field(default="", kw_only=True)
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return only the target, which stays up although its services may fail."""
@@ -24,7 +33,11 @@ class ServiceFault(HostFault):
 
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with its side effects. Raises ``DriverError``."""
-        return with_side_effects(site, super().plan(site))
+        plan = super().plan(site)
+        if self.served_protocols:
+            plan = plan.with_parameters({SERVED_PROTOCOLS: [*self.served_protocols]})
+            plan = plan.with_notice(self.choice_notice)
+        return with_side_effects(site, plan)
 
 
 class SingleServiceFault(ServiceFault):

@@ -1,4 +1,4 @@
-"""Restart, stop or kill one Docker container.
+"""Restart, stop or kill one Docker container, or restart one of Podman.
 
 ``docker kill`` and ``docker stop`` suspend the restart policy. A crash is therefore a SIGKILL that
 is sent to the container's first process from outside of Docker.
@@ -10,7 +10,7 @@ import json
 from abc import abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, ClassVar
 
 from blackstart.drills.faults.base import (
     FaultConfirmation,
@@ -21,6 +21,7 @@ from blackstart.drills.faults.base import (
 from blackstart.drills.faults.container_steps import (
     KillContainerStep,
     RestartContainerStep,
+    RestartPodmanContainerStep,
     StopContainerStep,
     inspect_command,
 )
@@ -35,6 +36,7 @@ from blackstart.pace import paced
 
 EFFECT_S = paced(30.0)
 DEFAULT_STOP_S = 10
+_SCOPE_PREFIXES = {"docker": "docker", "podman": "libpod"}
 _FIELDS = (
     *("ID", "State.Status", "State.StartedAt", "HostConfig.RestartPolicy.Name"),
     *("HostConfig.AutoRemove", "Config.StopTimeout"),
@@ -55,6 +57,7 @@ class _ContainerState:
 class _ContainerFault(SingleServiceFault):
     target: str
     container: str
+    engine: ClassVar[str] = "docker"
 
     @property
     def service(self) -> ServiceTarget:
@@ -77,18 +80,20 @@ class _ContainerFault(SingleServiceFault):
     def read_state(self, site: SiteDrivers) -> _ContainerState:
         """Read the container's state. Raises ``DriverError``."""
         template = "[" + ",".join(f"{{{{json .{name}}}}}" for name in _FIELDS) + "]"
-        output = self.read(site, inspect_command(self.container, template))
+        output = self.read(site, inspect_command(self.container, template, self.engine))
         try:
             return _ContainerState(*json.loads(output))
         except (ValueError, TypeError):
-            raise Rejected(f"{self.target}: docker inspect printed {output[:120]!r}") from None
+            raise Rejected(
+                f"{self.target}: {self.engine} inspect printed {output[:120]!r}"
+            ) from None
 
     def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
         """Record the container's start and stop timeout, and its scope as the unit that stops."""
         state = self.read_state(site)
         stop_s = DEFAULT_STOP_S if state.stop_s is None else max(state.stop_s, DEFAULT_STOP_S)
         return {
-            "unit": f"docker-{state.id}.scope",
+            "unit": f"{_SCOPE_PREFIXES[self.engine]}-{state.id}.scope",
             "started_at": state.started_at,
             "stop_s": stop_s,
         }
@@ -122,9 +127,9 @@ class _SelfHealingContainerFault(_ContainerFault):
             state, name = self.read_state(site), f"the container {self.container}"
             if state.status == "running":
                 return FaultConfirmation(True, f"{self.target}: {name} runs again")
-            if state.policy not in ("", "no"):
+            if state.policy not in ("", "no") or self.engine == "podman":
                 return FaultConfirmation(
-                    False, f"{name} is {state.status}; see: docker logs {self.container}"
+                    False, f"{name} is {state.status}; see: {self.engine} logs {self.container}"
                 )
             return FaultConfirmation(
                 False,
@@ -147,6 +152,21 @@ class ContainerRestartFault(_SelfHealingContainerFault):
 
     def change(self) -> FaultStep:
         return RestartContainerStep(container=self.container)
+
+
+@dataclass(frozen=True)
+class PodmanRestartFault(ContainerRestartFault):
+    """Restart a Podman container that no unit runs."""
+
+    engine: ClassVar[str] = "podman"
+
+    @property
+    def service(self) -> ServiceTarget:
+        """The container to restart."""
+        return ServiceTarget(self.target, self.container, "podman")
+
+    def change(self) -> FaultStep:
+        return RestartPodmanContainerStep(name=self.container)
 
 
 @dataclass(frozen=True)

@@ -8,11 +8,10 @@ from typing import Annotated
 from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.linux.systemd import quote_units
-from blackstart.model.faults.service_target import Manager, service_key
+from blackstart.model.faults.service_target import Manager, service_key, service_label
 from blackstart.model.faults.undo import ENGINE_RUNS
 
 SafeName = Annotated[str, Field(pattern=r"^[A-Za-z0-9@._:\\-]{1,255}$")]
-_LABELS = {"systemd": "{}", "docker": "the container {}", "podman": "the Podman container {}"}
 
 
 class ServiceReference(BaseModel):
@@ -31,7 +30,7 @@ class ServiceReference(BaseModel):
     @property
     def label(self) -> str:
         """The name in a sentence."""
-        return _LABELS[self.manager].format(self.name)
+        return service_label(self.key)
 
     def inspect_command(self, field: str) -> str:
         """Return the command that prints a field of a container, without starting its engine."""

@@ -1,7 +1,8 @@
-"""Translate the filter table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
+"""Translate a table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from ipaddress import ip_network
@@ -28,6 +29,11 @@ _ACTIONS: Mapping[str, Action] = {
 _WITHOUT_EFFECT = ("", "LOG", "NFLOG", "MARK", "CONNMARK", "TCPMSS", "AUDIT")
 _ALWAYS_TRUE = ("-m", "--limit", "--limit-burst", "--set", "--name", "--mask", "--rsource")
 """Options that load a module, only record the packet, or hold for a single connection."""
+_COMMENT = re.compile(r'--comment ("(\\.|[^"\\])*"|\S+)')
+_NAT_TARGET = re.compile(
+    r" -j (?:DNAT --to-destination (?:\[(?P<ipv6>.+)\]|(?P<ip>[\d.]*|[\da-f:]+)):?"
+    r"|REDIRECT(?: --to-ports )?)(?P<port>\d*)(?: --random| --persistent)*$"
+)
 _LONG_OPTIONS = {
     "--match": "-m",
     "--protocol": "-p",
@@ -75,6 +81,8 @@ def _option_matches(option: str, text: str, packet: FirewallPacket) -> bool | No
             return packet.state.upper() in items
         case "--dst-type" if packet.hook == "input":
             return "LOCAL" in items
+        case "--dst-type" if packet.is_for_host is not None:
+            return ("LOCAL" if packet.is_for_host else "UNICAST") in items
         case "--update" | "--rcheck" | "--rt-type":
             return False  # the first packet from an address, without extension headers
     return True if option in _ALWAYS_TRUE else None
@@ -128,3 +136,22 @@ def read_iptables(lines: Iterable[str], version: int) -> Ruleset:
         elif verb == "-A" and (rule := _parse_rule(words)) is not None:
             chain.rules.append(rule)
     return {("ip" if version == 4 else "ip6", "filter"): table}
+
+
+def read_nat_table(lines: Iterable[str]) -> Table:
+    """Parse the output of ``iptables-save -t nat``."""
+    table: Table = {"PREROUTING": FirewallChain(nat_hook="prerouting")}
+    for line in lines:
+        if line.startswith(":"):
+            table.setdefault(line[1:].split()[0], FirewallChain())
+        elif line.startswith("-A "):
+            text = _COMMENT.sub("", line).rstrip()
+            nat = _NAT_TARGET.search(text)
+            _, name, *words = (f"{text[: nat.start()]} -j DNAT" if nat else text).split()
+            rule = _parse_rule(words)
+            if rule is not None and nat is not None:
+                target = f"{nat['ipv6'] or nat['ip'] or ''} {nat['port']}"
+                rule = FirewallRule(rule.conditions, "dnat", target)
+            if rule is not None:
+                table[name].rules.append(rule)
+    return table

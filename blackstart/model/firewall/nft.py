@@ -56,7 +56,7 @@ def _payload_field(protocol: str, name: str, packet: FirewallPacket) -> object:
     return fields.get(name, _UNKNOWN)
 
 
-def _evaluate_expression(expression: Any, packet: FirewallPacket) -> object:
+def _evaluate_expression(expression: Any, packet: FirewallPacket) -> object:  # noqa: PLR0911
     match expression:
         case {"payload": {"protocol": protocol, "field": name}}:
             return _payload_field(protocol, name, packet)
@@ -73,6 +73,8 @@ def _evaluate_expression(expression: Any, packet: FirewallPacket) -> object:
             return packet.state
         case {"ct": {"key": "status"}} if (packet.hook, packet.state) == ("input", "new"):
             return ""  # a direct connection begins without flags such as dnat
+        case {"fib": {"result": "type", "flags": ["daddr", *_]}} if packet.is_for_host is not None:
+            return "local" if packet.is_for_host else "unicast"
         case {"concat": parts}:
             values = tuple(_evaluate_expression(part, packet) for part in parts)
             return _ABSENT if _ABSENT in values else values
@@ -152,6 +154,8 @@ def _translate_statements(
         elif kind in _VERDICTS:
             target = body["target"] if kind in ("jump", "goto") else ""
             yield FirewallRule(tuple(conditions), _VERDICTS[kind], target)
+        elif kind in ("dnat", "redirect") and (target := _nat_target(body or {})):
+            yield FirewallRule(tuple(conditions), "dnat", target)
         elif kind == "vmap" and (elements := _map_elements(body["data"], sets)) is not None:
             for key, verdict in elements:
                 selected = partial(_evaluate_match, body["key"], "==", key, sets)
@@ -163,12 +167,22 @@ def _translate_statements(
             conditions.append(_constant_condition(None))
 
 
+def _nat_target(statement: Mapping[str, Any]) -> str | None:
+    """Return the target of a translation, or ``None`` if it is a map or a range."""
+    address = statement.get("addr", "")
+    port = statement.get("port", "")
+    return f"{address} {port}" if isinstance(address, str) and isinstance(port, str | int) else None
+
+
 def _map_elements(data: Any, sets: Sets) -> list[Any] | None:
     return sets.get(data[1:]) if isinstance(data, str) else list(data["set"])
 
 
-def read_nft(text: str) -> Ruleset:
-    """Parse a ruleset. Raises ``ValueError`` or ``KeyError``."""
+def read_nft(text: str, *, skip_iptables: bool = False) -> Ruleset:
+    """Parse a ruleset. Raises ``ValueError`` or ``KeyError``.
+
+    ``skip_iptables`` omits the rules with extensions of iptables, which nft lists incompletely.
+    """
     tables: dict[tuple[str, str], Table] = defaultdict(dict)
     sets: dict[tuple[str, str], dict[str, list[Any] | None]] = defaultdict(dict)
     unlisted: list[Any] | None = None if text.startswith(TERSE) else []
@@ -176,15 +190,16 @@ def read_nft(text: str) -> Ruleset:
     objects = [next(iter(item.items())) for item in listing]
     for kind, body in objects:
         if kind == "chain":
-            hook = body.get("hook", "") if body.get("type") == "filter" else ""
-            chain = FirewallChain(
-                hook=hook, policy="drop" if body.get("policy") == "drop" else "accept"
+            hooks = {body.get("type"): body.get("hook", "")}
+            tables[body["family"], body["table"]][body["name"]] = FirewallChain(
+                hook=hooks.get("filter", ""),
+                policy="drop" if body.get("policy") == "drop" else "accept",
+                nat_hook=hooks.get("nat", ""),
             )
-            tables[body["family"], body["table"]][body["name"]] = chain
         elif kind in ("set", "map"):
             sets[body["family"], body["table"]][body["name"]] = body.get("elem", unlisted)
     for kind, body in objects:
-        if kind == "rule":
+        if kind == "rule" and not (skip_iptables and any("xt" in part for part in body["expr"])):
             key = body["family"], body["table"]
             tables[key][body["chain"]].rules += _translate_statements(body["expr"], sets[key])
     return dict(tables)

@@ -13,7 +13,7 @@ from typing import Literal
 
 Address = IPv4Address | IPv6Address
 Verdict = Literal["accept", "drop"]
-Action = Literal["accept", "drop", "return", "jump", "goto", "unknown"]
+Action = Literal["accept", "drop", "return", "jump", "goto", "dnat", "unknown"]
 ACCEPT: frozenset[Verdict] = frozenset({"accept"})
 DROP: frozenset[Verdict] = frozenset({"drop"})
 DEEPEST = 16
@@ -22,7 +22,10 @@ DEEPEST = 16
 
 @dataclass(frozen=True, slots=True)
 class FirewallPacket:
-    """A TCP or UDP packet at one hook (``input``, ``output`` or ``forward``)."""
+    """A TCP or UDP packet at one hook, such as ``input``.
+
+    ``is_for_host`` says whether the host has the destination address, if that is known.
+    """
 
     hook: str
     protocol: str
@@ -33,6 +36,7 @@ class FirewallPacket:
     incoming: str = ""
     outgoing: str = ""
     state: str = "new"
+    is_for_host: bool | None = None
 
     def reply(self) -> FirewallPacket:
         """Return the packet that answers this one."""
@@ -55,7 +59,10 @@ Condition = Callable[[FirewallPacket], bool | None]
 
 @dataclass(frozen=True, slots=True)
 class FirewallRule:
-    """An action for the packets that meet all conditions. ``target`` is the chain of a jump."""
+    """An action for the packets that meet all conditions.
+
+    ``target`` is the chain of a jump, or the ``ADDRESS PORT`` of ``dnat``; either may be empty.
+    """
 
     conditions: tuple[Condition, ...]
     action: Action
@@ -64,11 +71,12 @@ class FirewallRule:
 
 @dataclass(slots=True)
 class FirewallChain:
-    """Rules in order. A base chain has a ``hook`` and a ``policy``."""
+    """Rules in order. A base chain has a ``policy``, and a ``hook`` or a ``nat_hook``."""
 
     rules: list[FirewallRule] = field(default_factory=list)
     hook: str = ""
     policy: Verdict = "accept"
+    nat_hook: str = ""
 
 
 Table = dict[str, FirewallChain]
@@ -93,10 +101,10 @@ def negated(result: bool | None) -> bool | None:
     return None if result is None else not result
 
 
-def _evaluate_chain(
-    table: Table, name: str, packet: FirewallPacket, trusted: Table | None, depth: int
+def evaluate_chain(
+    table: Table, name: str, packet: FirewallPacket, trusted: Table | None = None, depth: int = 0
 ) -> set[str]:
-    """Return the ways in which a chain can end: ``accept``, ``drop`` or ``return``."""
+    """Return the ways in which a chain can end: ``accept``, ``drop``, ``return`` or a target."""
     if name not in table or depth > DEEPEST:
         return {"accept", "drop", "return"}
     outcomes: set[str] = set()
@@ -105,9 +113,9 @@ def _evaluate_chain(
         if applies is False:
             continue
         if rule.action in ("jump", "goto", "unknown"):
-            result = _evaluate_chain(table, rule.target, packet, trusted, depth + 1)
+            result = evaluate_chain(table, rule.target, packet, trusted, depth + 1)
         else:
-            result = {rule.action}
+            result = {rule.target if rule.action == "dnat" else rule.action}
         if "accept" in result and trusted is not None and name not in trusted:
             result = {*result, "drop"}
         continues = rule.action in ("jump", "unknown") and "return" in result
@@ -131,7 +139,7 @@ def possible_verdicts(
     return combine_verdicts(
         frozenset(
             chain.policy if it == "return" else "accept" if it == "accept" else "drop"
-            for it in _evaluate_chain(table, name, packet, trusted, 0)
+            for it in evaluate_chain(table, name, packet, trusted)
         )
         for name, chain in table.items()
         if chain.hook in hooks

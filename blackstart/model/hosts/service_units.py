@@ -28,3 +28,5 @@ LIBVIRT_UNITS = ("virtqemud.service", "libvirtd.service")
 
 ``MAAS_UNITS`` stands for all of MAAS on a host, including DHCP and DNS.
 """
+SERVER_UNITS = {"dns": (*DNS_SERVER_UNITS, *MAAS_UNITS), "dhcp": (*DHCP_SERVER_UNITS, *MAAS_UNITS)}
+"""The servers that a consent allows without ``units:``, on a host that is declared to run one."""

@@ -64,6 +64,13 @@ def dhcp_hosts(inventory: Inventory) -> list[str]:
     return _sorted_names([*named, _main_maas_host(inventory), *_declared_to_run(inventory, "dhcp")])
 
 
+def server_addresses(inventory: Inventory, protocol: str, host: str) -> list[str]:
+    """Return the addresses of the ``dns`` or ``dhcp`` servers that are declared for a host."""
+    name_servers = inventory.dns.servers if inventory.dns else {}
+    servers = name_servers if protocol == "dns" else inventory.dhcp
+    return [str(server.address) for server in servers.values() if server.host == host]
+
+
 def compose_hosts(inventory: Inventory) -> list[str]:
     """Return the hosts that run a declared Compose project."""
     return _sorted_names(project.host for project in inventory.compose.values())

@@ -22,6 +22,7 @@ from blackstart.model.site.inventory import HostService, SshAccess
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.naming import MOST, dump_yaml, one_line, to_host_label
+from blackstart.observe.discover.servers import Servers
 
 NOT_ASKED = Domains(source="ssh", error="not queried")
 DNS_PORT, DHCP_PORT = 53, 67
@@ -37,6 +38,7 @@ class DiscoveredHost:
     - ``domains``: its guests, read over ssh.
     - ``here``: it is the local machine, and was read without ssh.
     - ``cluster``: what pvesh reported on it, if pvesh was run.
+    - ``servers``: what answers DNS and DHCP requests at its address.
     """
 
     called: str
@@ -47,6 +49,7 @@ class DiscoveredHost:
     domains: Domains = NOT_ASKED
     here: bool = False
     cluster: Observed[DiscoveredCluster] | None = None
+    servers: Servers = field(default_factory=dict)
 
     @property
     def addresses(self) -> frozenset[str]:
@@ -85,7 +88,7 @@ class DiscoveredHost:
             "dhcp": DHCP_PORT in ports and self.has_active_unit(*DHCP_SERVER_UNITS, *MAAS_UNITS),
             "maas": self.has_active_unit(*MAAS_UNITS),
         }
-        return [service for service, runs in found.items() if runs]
+        return [service for service, runs in found.items() if runs or service in self.servers]
 
     @property
     def runs_entry(self) -> dict[str, Any]:

@@ -9,6 +9,7 @@ import posixpath
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from itertools import chain, count
 from typing import Any
 
@@ -37,6 +38,7 @@ from blackstart.observe.discover.mounts import (
     server_and_export,
 )
 from blackstart.observe.discover.naming import dump_yaml, one_line, to_host_label
+from blackstart.observe.discover.servers import propose_consent
 
 DNS_PORT, K3S_PORT = 53, 6443
 MOST_PORTS = 12
@@ -168,6 +170,7 @@ def render_service_sections(
     yield from _render_compose_section(found)
     yield from _render_service_suggestions(found)
     for item in found.placed:
+        yield from propose_consent(item.name, item.host.servers, datetime.now(UTC).date())
         yield from (
             f"# decide: {one_line(text)}"
             for text in _decision_comments(item, has_maas=bool(maas.address))

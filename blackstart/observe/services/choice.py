@@ -16,7 +16,7 @@ from blackstart.observe.services.effects import (
     taken_along,
     why_not_restorable,
 )
-from blackstart.observe.services.model import HostService, HostServices, key_of
+from blackstart.observe.services.model import NAME_PREFIXES, HostService, HostServices, key_of
 from blackstart.observe.services.protected import (
     holds_containers,
     is_database,
@@ -55,6 +55,7 @@ def choose(
     choice, named = ServiceSelection(unmatched_exclusions=unmatched), []
     # A socket or timer gets no drill of its own, but a scenario may need it to be listed.
     without_drill = {ALL, *(unit.name for unit in services.auxiliary_units)}
+    without_drill.update(name for name in units if name.startswith(NAME_PREFIXES))
     for name in (name for name in units if name not in without_drill):
         matching = resolve(services, name)
         if not matching:
@@ -81,7 +82,8 @@ def resolve(services: HostServices, name: str) -> list[HostService]:
     A container's exact name comes before a unit's name without ``.service``. An umbrella such as
     ``postgresql.service`` stands for its instances.
     """
-    if container := services.by_key.get(key_of(name, "container")):
+    key = name.replace(":", " ", 1) if name.startswith(NAME_PREFIXES) else key_of(name, "container")
+    if container := services.by_key.get(key):
         return [container]
     for service in services.running:
         if service.kind == "unit" and {name, f"{name}.service"} & {service.name, *service.aliases}:

@@ -121,6 +121,7 @@ def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServic
         return replace(
             service,
             programs=frozenset(filter(None, (process.program for process in own))),
+            pids=frozenset(process.pid for process in own),
             files=service.files.union(*(process.files for process in own)),
             carries_login=any(process.pid in relays for process in own),
             hosts_guests=any(place.is_foreign for place in places),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from blackstart.model.faults.service_target import (
     Manager,
@@ -14,6 +14,9 @@ from blackstart.model.faults.service_target import (
 )
 
 RUNNING = frozenset({"active", "reloading", "activating"})
+_PREFIXED_KINDS: Mapping[Manager, ServiceKind] = {"podman": "podman", "kubelet": "pod"}
+NAME_PREFIXES = tuple(f"{kind}:" for kind in _PREFIXED_KINDS.values())
+"""The prefixes in ``units:`` of the containers that get no drill of their own."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +25,7 @@ class HostService:
 
     Attributes:
         programs: The command names of its processes.
+        pids: The IDs of its processes.
         files: The devices that it has open or was given, and the files that it has open to write.
         carries_login: Whether it relays a connection to the host's ssh server.
         dependents: The keys of the services that go down with it.
@@ -65,6 +69,7 @@ class HostService:
     hosts_guests: bool = False
     has_unknown_container: bool = False
     administers_network: bool = False
+    pids: frozenset[str] = field(default=frozenset(), compare=False)
 
     @property
     def kind(self) -> ServiceKind:
@@ -88,7 +93,7 @@ class HostService:
 
     def target_on(self, host: str) -> ServiceTarget:
         """Return the service as the target of a fault."""
-        return ServiceTarget(host, self.name, self.kind)
+        return ServiceTarget(host, self.name, _PREFIXED_KINDS.get(self.manager, self.kind))
 
 
 def key_of(name: str, kind: str) -> str:
@@ -132,5 +137,7 @@ class HostServices:
 
     def consent_name(self, service: HostService) -> str:
         """Return the shortest name that stands for a service in ``units:``."""
+        if service.manager in _PREFIXED_KINDS:
+            return service.target_on(self.host).consent_name
         is_shadowed = key_of(service.short_name, "container") in self.by_key
         return service.name if is_shadowed or service.short_name == "all" else service.short_name

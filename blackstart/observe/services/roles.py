@@ -7,12 +7,11 @@ from typing import NamedTuple
 
 from blackstart.model.hosts.service_units import (
     COROSYNC_UNITS,
-    DHCP_SERVER_UNITS,
-    DNS_SERVER_UNITS,
     DOCKER_UNITS,
     LIBVIRT_UNITS,
     MAAS_DEB_UNITS,
     MAAS_UNITS,
+    SERVER_UNITS,
 )
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.site.hosting import dhcp_hosts, dns_hosts, docker_hosts, maas_hosts
@@ -43,8 +42,8 @@ class _Role(NamedTuple):
 _DOCKER = _Role(docker_hosts, DOCKER_UNITS)
 _NETWORK_SERVERS = (
     _Role(maas_hosts, MAAS_UNITS),
-    _Role(dhcp_hosts, (*DHCP_SERVER_UNITS, *MAAS_UNITS)),
-    _Role(dns_hosts, (*DNS_SERVER_UNITS, *MAAS_UNITS)),
+    _Role(dhcp_hosts, SERVER_UNITS["dhcp"]),
+    _Role(dns_hosts, SERVER_UNITS["dns"]),
 )
 _ROLES_BY_FAULT: Mapping[str, tuple[_Role, ...]] = {
     "service-restart": (

@@ -34,8 +34,9 @@ _APPLIANCE_HINT = (
 
 
 def restarts_dhcp_or_maas(plan: FaultPlan) -> bool:
-    """Return whether a plan restarts the unit of a DHCP server, or MAAS."""
-    return plan.fault == "service-restart" and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
+    """Return whether a plan restarts a DHCP server, or MAAS."""
+    is_dhcp = "dhcp" in plan.served_protocols or not _DHCP_UNITS.isdisjoint(plan.stopped_units)
+    return plan.fault == "service-restart" and is_dhcp
 
 
 class DhcpServerReporter(Measurement):
@@ -127,7 +128,8 @@ class DhcpServerReporter(Measurement):
         plan = self.drill.plan
         if is_dhcp_appliance(inventory, plan.target):
             return "" if hosts_renewing_after_restart(inventory) else _APPLIANCE_HINT
-        if plan.fault != "guest-reboot" and _RENEWING_UNITS.isdisjoint(plan.stopped_units):
+        is_server = plan.served_protocols or not _RENEWING_UNITS.isdisjoint(plan.stopped_units)
+        if plan.fault != "guest-reboot" and not is_server:
             return ""
         clients = [*_clients_with_login(inventory, self.drill.before, server)]
         if not clients or hosts_renewing_after_restart(inventory):

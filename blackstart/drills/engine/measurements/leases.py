@@ -26,7 +26,7 @@ def stops_dhcp(inventory: Inventory, plan: FaultPlan) -> bool:
     return (
         plan.fault == "service-stop"
         and plan.target in dhcp_hosts(inventory)
-        and not _DHCP_UNITS.isdisjoint(plan.stopped_units)
+        and ("dhcp" in plan.served_protocols or not _DHCP_UNITS.isdisjoint(plan.stopped_units))
     )
 
 

@@ -157,6 +157,8 @@ def _started_key(step: UndoStep) -> str:
         return step.unit
     if isinstance(step, StartContainerStep):
         return service_key(step.container, "docker")
+    if isinstance(step, RestoreContainerStep):
+        return step.container.key
     if isinstance(step, RestartKilledServicesStep):
         return key_of(step.expected[0].service, step.expected[0].kind)
     return ""

@@ -27,6 +27,7 @@ from blackstart.model.faults.parameters import (
     MEMORY_SHARE,
     POWER_DURATION,
     STORAGE_DELAY_S,
+    UNITS,
     Value,
     is_at_least,
 )
@@ -109,7 +110,9 @@ class TargetConsentGuard:
         for target in plan.consent_required_from or (plan.target,):
             consent = inventory.may_break(target).get(plan.fault)
             excess = _values_beyond(consent, plan, target)
-            hint = consent_hint(inventory, target, {plan.fault: excess}, today)
+            service = plan.named_service
+            units = {UNITS.name: (service.consent_name,)} if service and consent is None else {}
+            hint = consent_hint(inventory, target, {plan.fault: {**excess, **units}}, today)
             if consent is None:
                 return f"{target} has not opted in to {plan.fault}; {hint}"
             if today > consent.until:

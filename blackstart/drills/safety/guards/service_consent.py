@@ -45,6 +45,9 @@ def refuse_services(site: SiteDrivers, plan: FaultPlan, today: date) -> str | No
             f"the consent of {host} to {fault} depends on what the host runs, which could not be "
             f"read: {error}"
         )
+    if (named := plan.named_service) and named.kind == "pod":  # hosts do not list their pods
+        pod = HostService(named.name, "kubelet", controller="Kubernetes")
+        services = HostServices.of(host, (*services.by_key.values(), pod))
     missing = _find_missing_consent(services, plan, consent, exempt)
     if missing is None:
         return None
