@@ -30,7 +30,7 @@ from blackstart.errors import DriverError, Refusal, Rejected, scenario_error
 from blackstart.linux.systemd import parse_blocks, quote_units
 from blackstart.model.faults.service_target import ServerProtocol, ServiceTarget
 from blackstart.model.hosts.service_units import SERVER_UNITS
-from blackstart.model.outages.subjects import hosts_with_ssh_login
+from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.hosting import server_addresses
 from blackstart.observe.services.roles import units_allowed_by_role
 from blackstart.observe.services.servers import PORTS, NetworkServer, ServerLocator
@@ -74,7 +74,7 @@ class ServerFault(UndoStepReverter):
             name: str(machine.address)
             for name, machine in (inventory.nodes | inventory.guests).items()
         }
-        locator = ServerLocator(site.runner, machines, hosts_with_ssh_login(inventory))
+        locator = ServerLocator(site.runner, machines, hosts_with_login(inventory))
         addresses = server_addresses(inventory, self.protocol, self.target)
         return locator.find(self.target, addresses, PORTS[self.protocol])
 
@@ -111,11 +111,17 @@ class ServerFault(UndoStepReverter):
         listed_stop = UnitDhcpOutageFault if is_dhcp else UnitStopFault
         return (UnitRestartFault if self.name == RESTART else listed_stop)(host, units)
 
-    def plan(self, site: SiteDrivers, _: FaultPlan | None = None) -> NoReturn:
+    def plan(self, site: SiteDrivers) -> NoReturn:
         """Raise ``Refusal``, because no server was found."""
         raise Refusal([self.refusal])
 
-    inject = prove_active = plan
+    def inject(self, site: SiteDrivers, plan: FaultPlan) -> NoReturn:
+        """Raise ``Refusal``, as ``plan`` does."""
+        self.plan(site)
+
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> NoReturn:
+        """Raise ``Refusal``, as ``plan`` does."""
+        self.plan(site)
 
 
 def _require_stop_with_unit(site: SiteDrivers, server: NetworkServer) -> None:

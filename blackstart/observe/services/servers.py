@@ -73,25 +73,26 @@ class ServerLocator:
     def find(self, host: str, addresses: Iterable[str], port: int) -> NetworkServer:
         """Return the one server that answers at these addresses, which are declared for a host.
 
-        Without addresses, that is the server at the host's own address, or else its only server.
+        A server on the host itself precedes one that answers another of its addresses, such as a
+        virtual one. Without addresses, the host's own is tried, and then all of its listeners.
         """
-        declared = [ip_address(address) for address in addresses]
-        servers: set[NetworkServer] = set()
-        for address in declared or [self._machines[host]]:
-            servers.update(self._arrive(self._machine_at(address, host) or host, address, port, 0))
-        if not servers and not declared:
+        servers = {
+            _only_server(self._servers_at(host, ip_address(address), port), address, port)
+            for address in addresses
+        }
+        local = {server for server in servers if server.service.host == host}
+        servers = local or servers or self._servers_at(host, self._machines[host], port)
+        if not servers:
             listeners = [
                 listener
                 for listener in self._listeners(host, HOST_NAMESPACE)
                 if listener.port == port and listener.program != "systemd-resolve"
             ]
-            servers.update(self._identify(host, HOST_NAMESPACE, listeners, 0))
-        if not servers:
-            place = " or ".join(map(str, declared)) or host
-            raise Rejected(f"nothing listens on UDP port {port} of {place}")
-        if len(servers) > 1:
-            raise Rejected(f"several servers may answer: {', '.join(sorted(map(str, servers)))}")
-        return servers.pop()
+            servers = set(self._identify(host, HOST_NAMESPACE, listeners, 0))
+        return _only_server(servers, host, port)
+
+    def _servers_at(self, host: str, address: Address, port: int) -> set[NetworkServer]:
+        return set(self._arrive(self._machine_at(address, host) or host, address, port, 0))
 
     def _machine_at(self, address: Address, preferred: str) -> str | None:
         owners = [name for name, declared in self._machines.items() if declared == address]
@@ -177,7 +178,7 @@ class ServerLocator:
         if listeners and not processes:
             programs = ", ".join(sorted({listener.program for listener in listeners}))
             raise Rejected(
-                f"on {host}, only {programs} holds the port, for a server that is not seen"
+                f"on {host}, only {programs} holds the port, on behalf of another process"
             )
         pids = frozenset(listener.pid for listener in processes)
         ports = {other.port for other in self._listeners(host, namespace) if other.pid in pids}
@@ -204,3 +205,11 @@ class ServerLocator:
         if owner.controller:
             raise Rejected(f"{process} is controlled by {owner.controller}")
         return NetworkServer(services.by_key[owner.runner or owner.key].target_on(host))
+
+
+def _only_server(servers: Collection[NetworkServer], place: str, port: int) -> NetworkServer:
+    if not servers:
+        raise Rejected(f"nothing listens on UDP port {port} of {place}")
+    if len(servers) > 1:
+        raise Rejected(f"several servers may answer: {', '.join(sorted(map(str, servers)))}")
+    return next(iter(servers))

@@ -223,9 +223,10 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield what the fault did to its target."""
     if summary.marks.injected_at is not None:
         effect = "confirmed" if summary.marks.active_at is not None else "not confirmed"
-        names_victim = summary.fault == "memory" and summary.marks.active_at is not None
+        names_service = summary.fault in ("memory", "service-restart")
+        is_brief = names_service and summary.marks.active_at is not None
         evidence = summary.proof or "no evidence was recorded"
-        yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=names_victim)
+        yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=is_brief)
     if late_block := describe_late_block(summary):
         yield LabelledOutputLine("block", late_block, brief=True)
     if unmeasured := describe_unmeasured_loss(summary):

@@ -111,6 +111,15 @@ def test_forwarded_server_is_the_target_and_has_no_role():
     assert "nodes.other" in refuse_services(site, plan, TODAY)
 
 
+def test_server_on_a_machine_without_a_login_is_refused():
+    site = site_with(forwarding_to(OTHER), UNIT_STATE)
+    text = SITE.format(consent=CONSENT).replace(
+        f"{OTHER}, role: host, {CONSENT}", f"{OTHER}, role: host, ssh: none"
+    )
+    with pytest.raises(Refusal, match="other, which has no ssh login"):
+        plan_of(replace(site, inventory=parse(text, "site")))
+
+
 def test_dhcp_in_a_container_is_judged_like_any_dhcp_server():
     host = ServerHost(HOME)
     host.services.container("pihole", "pihole")

@@ -136,6 +136,13 @@ def test_load_balancer_address_leads_to_a_pod_on_another_node():
     assert (service.host, service.consent_name) == ("other", "pod:lan.default")
 
 
+def test_virtual_address_leads_to_its_holder_unless_the_host_has_a_declared_server_too():
+    host = ServerHost(HOME).unit("named", "*:53")
+    other = ServerHost(OTHER, addresses=["1 eth0 192.0.2.53/32"]).unit("named", "*:53")
+    assert find(host, "192.0.2.53", other=other).service.host == "other"
+    assert find(host, "192.0.2.53", HOME, other=other).service.host == "home"
+
+
 def test_host_without_a_declared_address_has_its_only_listener_as_the_server():
     host = ServerHost(HOME).unit("systemd-resolved", "127.0.0.53%lo:53", program="systemd-resolve")
     assert find(host.unit("unbound", "127.0.0.1:53")).service.name == "unbound.service"
