@@ -37,6 +37,7 @@ MADE = re.compile(
     r"(?P<begin><!-- made: (?P<name>[a-z ]+) -->)(?P<line>\n?).*?(?P<end><!-- /made -->)", re.DOTALL
 )
 SAMPLES: Mapping[str, object] = {
+    "protocol": "dns",
     "service": api.ServiceTarget("a", "a.service", "unit"),
     "share": "50%",
     "by_s": 60,
