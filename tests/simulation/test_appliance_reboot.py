@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from blackstart import default_invariants, power_cut, reboot, renew_leases_from
+from blackstart import default_invariants, power_cut, reboot, reboot_guest, renew_leases_from
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Refusal, UsageError
@@ -54,8 +54,9 @@ def run(harness, fault=None, name="one", **options):
     drill = harness.drill(name, attended=True)
     drill = Drill(harness.site, replace(drill.options, **options), harness.watcher)
     inventory = harness.world.inventory
-    renewals = renew_leases_from(inventory, "router")
-    with suppress(DrillFailed, DrillUnproven), drill.fault(fault or reboot("router"), *renewals):
+    fault = fault or reboot("router")
+    renewals = renew_leases_from(inventory, fault.target)
+    with suppress(DrillFailed, DrillUnproven), drill.fault(fault, *renewals):
         drill.recovers(*default_invariants(inventory))
     return harness.verdict(name)
 
@@ -107,7 +108,7 @@ def test_reboot_by_command_passes_and_names_its_evidence(tmp_path):
     harness = harness_of(tmp_path, inventory_of({**COMMAND, "out_of_band": BMC}))
     assert run(harness) == "pass"
     assert [command for host, command in harness.world.commands if "power" in command] == []
-    assert "the reboot of router is confirmed by an outage" in proof(harness)
+    assert "effect confirmed: an outage shows a reboot: router missed" in output(harness)
     assert "give a client a consent to `lease-renewal`" in output(harness)
     assert not [note for note in harness.watcher.notes if note.startswith("rescue: ssh")]
 
@@ -174,7 +175,7 @@ def test_interrupted_drill_waits_for_the_pending_reboot(tmp_path):
 def test_kubernetes_boot_id_confirms_the_reboot(tmp_path):
     harness = harness_of(tmp_path, inventory_of(**KUBERNETES))
     assert run(harness) == "pass"
-    assert "confirmed by its Kubernetes Node: boot ID boot-" in proof(harness)
+    assert "the Kubernetes Node of router shows a reboot: boot ID boot-" in output(harness)
 
 
 def test_outage_of_a_ready_node_with_its_old_boot_id_is_no_reboot(tmp_path):
@@ -201,7 +202,7 @@ def test_outage_confirms_the_reboot_if_kubernetes_stays_down(tmp_path):
     [
         {"out_of_band": BMC},
         {"power_switch": {"shelly": {"address": "10.0.0.50"}}},
-        {"power_switch": {"fence": {"agent": "fence_apc", "options": {"ip": "10.0.0.50"}}}},
+        {"power_switch": {"by_hand": True}},
     ],
 )
 @pytest.mark.parametrize(("is_ignored", "verdict"), [(False, "pass"), (True, "unproven")])
@@ -209,7 +210,7 @@ def test_power_cut_is_confirmed_without_a_login(tmp_path, control, is_ignored, v
     inventory = inventory_of({**COMMAND, **control, "may_break": {"power-cut": CONSENT}})
     harness = harness_of(tmp_path, inventory, power_swallowed=is_ignored)
     assert run(harness, power_cut("router")) == verdict
-    assert ("confirmed by an outage" in " ".join(harness.watcher.notes)) is not is_ignored
+    assert ("an outage shows a reboot" in output(harness)) is not is_ignored
     assert ("router", "reboot command") not in harness.world.commands
     assert harness.open() == ()
 
@@ -251,8 +252,23 @@ def test_only_consenting_clients_renew_after_the_reboot(tmp_path, after_restart)
     consent = {"lease-renewal": CONSENT | {"after_restart": after_restart}}
     harness = harness_of(tmp_path, inventory_of(client={"may_break": consent, "out_of_band": BMC}))
     assert run(harness) == "pass"
-    assert ("server" in output(harness).partition("renewed afterwards")[2][:40]) is after_restart
+    assert ("renewed afterwards: server (address kept)" in output(harness)) is after_restart
     assert renew_leases_from(harness.world.inventory, "server") == ()
+
+
+def test_guest_renews_after_the_reboot_of_a_firewall_that_is_a_guest(tmp_path):
+    def guest(number, fault, **keys):
+        identity = {"address": f"10.0.0.{number}", "mac": f"52:54:00:00:00:{number}"}
+        return {"node": "server", **identity, "may_break": {fault: CONSENT}, **keys}
+
+    inventory = inventory_of(
+        client={"role": "hypervisor", "api": "libvirt"},
+        guests={"firewall": guest(20, "guest-reboot"), "web": guest(21, "lease-renewal", ssh=True)},
+        dhcp={"lan": {"address": "10.0.0.20", "interface": "eth0"}},
+    )
+    harness = harness_of(tmp_path, inventory)
+    assert run(harness, reboot_guest("firewall")) == "pass"
+    assert "renewed afterwards: web (address kept)" in output(harness)
 
 
 @pytest.mark.parametrize(

@@ -102,12 +102,12 @@ class RebootWatcher:
         """Describe the evidence for a reboot that ``read_boot`` has confirmed."""
         if self._boot_id != BOOT_AFTER_OUTAGE:
             return (
-                f"the reboot of {self.node} is confirmed by its Kubernetes Node: boot ID "
-                f"{self.old_boot_id} became {self._boot_id}"
+                f"the Kubernetes Node of {self.node} shows a reboot: boot ID {self.old_boot_id} "
+                f"became {self._boot_id}"
             )
         evidence = (
-            f"the reboot of {self.node} is confirmed by an outage: it missed {self.lost_pings} "
-            "pings in a row, and responds again"
+            f"an outage shows a reboot: {self.node} missed {self.lost_pings} pings in a row, and "
+            "responds again"
         )
         if self.old_boot_id == UNKNOWN_BOOT:
             return evidence

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from blackstart.model.outages.service_outages import format_range
 from blackstart.model.outages.subjects import subject
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import DrillSummary
 
@@ -18,7 +19,7 @@ def describe_dhcp_servers(summary: DrillSummary) -> Iterator[str]:
     """Yield a line for each DHCP server that the drill has interrupted."""
     for result in summary.dhcp:
         if outage := _describe_outage(summary, result):
-            parts = (outage, _describe_leases(result), _describe_renewals(result))
+            parts = (outage, _describe_leases(result), _describe_renewals(summary, result))
             yield "; ".join(filter(None, parts))
 
 
@@ -57,10 +58,20 @@ def _describe_expiry(expiry: LeaseExpiry) -> str:
     return f"so the first may end at {first}, and all end by {last}"
 
 
-def _describe_renewals(result: DhcpServerResult) -> str:
+def _describe_renewals(summary: DrillSummary, result: DhcpServerResult) -> str:
     if result.renewed:
-        return f"renewed afterwards: {', '.join(result.renewed)}"
+        text = f"renewed afterwards: {', '.join(result.renewed)}"
+        if not all(_has_kept_address(summary, client) for client in result.renewed):
+            return text
+        return f"{text} ({'addresses' if result.renewed[1:] else 'address'} kept)"
     if not result.was_restarted or result.expiry is not None:
         return ""
     text = "no client renewed its lease as part of this drill"
     return f"{text} ({result.renewal_hint})" if result.renewal_hint else text
+
+
+def _has_kept_address(summary: DrillSummary, client: str) -> bool:
+    """Return whether a client that renewed kept its address. A node is listed only if it did."""
+    passes = summary.judgements_with(Verdict.PASS)
+    is_stable = any((entry.name, entry.target) == ("addresses-stable", client) for entry in passes)
+    return is_stable or all(recovery.guest != client for recovery in summary.guests)

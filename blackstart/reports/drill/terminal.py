@@ -29,6 +29,7 @@ from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.site.without_ssh import WATCHED_ONLY
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
@@ -226,6 +227,7 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         names_service = summary.fault in ("memory", "service-restart")
         is_brief = names_service and summary.marks.active_at is not None
         evidence = summary.proof or "no evidence was recorded"
+        is_brief = is_brief or _has_rebooted_without_login(summary)
         yield LabelledOutputLine("effect", f"{effect}: {evidence}", brief=is_brief)
     if late_block := describe_late_block(summary):
         yield LabelledOutputLine("block", late_block, brief=True)
@@ -237,6 +239,13 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if summary.stop_s is not None:
         off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
         yield LabelledOutputLine("shutdown", f"{off} after its shutdown command", brief=True)
+
+
+def _has_rebooted_without_login(summary: DrillSummary) -> bool:
+    """Return whether a machine without a login was rebooted, for which the evidence varies."""
+    watched = {table.host for table in summary.hosts if WATCHED_ONLY in table.uncompared}
+    has_rebooted = kind_of(summary.fault).reboots and summary.marks.active_at is not None
+    return has_rebooted and not watched.isdisjoint(summary.targets[:1])
 
 
 def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:

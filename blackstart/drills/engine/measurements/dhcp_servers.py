@@ -15,7 +15,7 @@ from blackstart.drills.safety.open_faults import REOPENED
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_UNITS
 from blackstart.model.outages.impact import impact
-from blackstart.model.outages.subjects import subject
+from blackstart.model.outages.subjects import subject, subjects_at
 from blackstart.model.results import dhcp_results
 from blackstart.model.results.dhcp_results import DhcpServerResult, LeaseExpiry
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -105,15 +105,19 @@ class DhcpServerReporter(Measurement):
 
     def _is_affected(self, server: str) -> bool:
         affected = (self.drill.plan.target, *self.drill.plan.blast_radius, *self._hosts_down)
-        host = self.site.inventory.dhcp[server].host
-        return host in affected or subject("dhcp", server) in affected
+        return self.site.inventory.dhcp[server].host in affected or self._went_down(server)
+
+    def _went_down(self, server: str) -> bool:
+        """Return whether the machine that a server names, or whose address it has, went down."""
+        name = subject("dhcp", server)
+        return any(name in subjects_at(self.site.inventory, host) for host in self._hosts_down)
 
     def _was_restarted(self, server: str) -> bool:
         host = self.site.inventory.dhcp[server].host
         plan = self.drill.plan
         kind = kind_of(plan.fault)
         if kind.reboots or kind.stops_guest:
-            return host in self._hosts_down or subject("dhcp", server) in plan.blast_radius
+            return self._went_down(server)
         return host == plan.target and restarts_dhcp_or_maas(plan)
 
     def _lease_s(self, server: str) -> int | None:
