@@ -52,7 +52,7 @@ _SUBJECTS = {
     "compose": "Docker Compose project",
     "mounts": "network mount",
     "nfs": "NFS mount",
-    "nas": "NFS mount, and no SMB server whose consent has `protocols: [smb]`",
+    "nas": "NFS mount, and no other NAS (`role: nas`) that consents to nas-stop or nas-block",
     "corosync": "Proxmox VE cluster of two or more nodes",
     "libvirt": "hypervisor outside a Proxmox VE cluster",
     "ups": "UPS",
@@ -79,14 +79,10 @@ def _nfs_servers(inventory: Inventory) -> list[str]:
 
 
 def _file_servers(inventory: Inventory) -> list[str]:
-    """List the NFS servers, and the SMB servers that consent to an outage of SMB."""
-    smb_servers = (
-        mount.server
-        for mount in inventory.mounts.values()
-        for consent in inventory.may_break(mount.server).values()
-        if mount.protocol in (consent.protocols or ())
-    )
-    return sorted({*_nfs_servers(inventory), *smb_servers})
+    """List the servers of NFS mounts, and each other NAS that consents to an outage."""
+    servers = hosting.nas_hosts(inventory)
+    consenting = (name for name in servers if hosting.nas_outage_consents(inventory, name))
+    return sorted({*_nfs_servers(inventory), *consenting})
 
 
 def _nodes_if_ups(inventory: Inventory) -> list[str]:

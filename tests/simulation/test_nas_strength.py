@@ -169,8 +169,10 @@ def test_protocol_without_a_mount_is_rejected(
         tuned(harness, stop_nas_file_server("nas1"), **settings).fault.plan(harness.site)
 
 
-def test_server_without_nfs_is_a_target_only_if_it_consents_to_smb() -> None:
-    assert SERVING["nas"](site_with("smb")) == []
+def test_server_without_nfs_is_a_target_only_if_it_consents_to_an_outage() -> None:
+    site = site_with("smb")
+    nas = site.nodes["nas1"].model_copy(update={"may_break": {}})
+    assert SERVING["nas"](site.model_copy(update={"nodes": {**site.nodes, "nas1": nas}})) == []
     assert SERVING["nas"](site_with("smb", protocols=["smb"])) == ["nas1"]
 
 

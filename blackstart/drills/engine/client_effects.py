@@ -8,12 +8,15 @@ from dataclasses import replace
 from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.faults.base import COMBINED, FaultPlan
+from blackstart.drills.faults.nas_connections import other_shares
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
+from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import kind_of
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS, hosts_losing_leases
 from blackstart.model.outages.subjects import mounts_to_probe, subject
+from blackstart.model.site.hosting import nas_hosts
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.collect.dhcp_clients import read_addresses
 
@@ -44,9 +47,13 @@ def with_client_effects(
 
 def _with_clients_of_nas_guests(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     """Add the mounts that go down with a guest to the blast radius."""
-    guests = site.inventory.guests.keys() & hosts_shut_down(plan, site.inventory)
-    mounts = mounts_to_probe(site.inventory).items()
-    clients = [subject("mount", name) for name, mount in mounts if mount.server in guests]
+    inventory = site.inventory
+    down = hosts_shut_down(plan, inventory)
+    servers = [name for name in nas_hosts(inventory) if name in inventory.guests and name in down]
+    mounts = mounts_to_probe(inventory).items()
+    clients = [subject("mount", name) for name, mount in mounts if mount.server in servers]
+    for server in filter(inventory.ssh_of, servers):
+        clients += other_shares(site, server, PROTOCOLS.choices)
     return replace(plan, blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
-from blackstart.drills.faults.nas_clients import affected_mounts
+from blackstart.drills.faults.nas_clients import affected_mounts, interrupted_protocols
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.table import kind_of
@@ -82,7 +82,7 @@ def failing_shares(
         return ()
     servers = [(name, protocol) for name in down for protocol in PROTOCOLS.choices]
     if scope == "server":
-        servers += ((mount.server, mount.protocol) for mount in affected)
+        servers += ((plan.target, protocol) for protocol in interrupted_protocols(inventory, plan))
     endpoints = {
         (address, protocol)
         for name, protocol in servers

@@ -1,8 +1,8 @@
 """NAS faults: stop the NFS and SMB servers, drop their packets, or make NFS file handles stale.
 
 With a stopped or silent server a ``hard`` mount hangs (nfs(5)); without its export it returns
-``ESTALE``. The effect is confirmed on the clients, because the server's state says nothing about
-them.
+``ESTALE``. The effect is confirmed on the clients' declared mounts. Without one, an outage is
+confirmed at the server.
 """
 
 from __future__ import annotations
@@ -11,12 +11,13 @@ import re
 import shlex
 from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import PurePosixPath
-from typing import Annotated, Any, Literal, Self
+from typing import Any, Self
 
-from pydantic import Field, ValidationError
+from pydantic import ValidationError
 
-from blackstart.drills.faults import nas_servers
+from blackstart.drills.faults import nas_connections, nas_servers
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.nas_clients import (
     HEALTHY_PROBE_S,
@@ -28,66 +29,29 @@ from blackstart.drills.faults.nas_clients import (
     simulated_mount_table,
     timeout_requirements,
 )
-from blackstart.drills.faults.nas_exports import NfsUnexportStep
+from blackstart.drills.faults.nas_exports import NfsUnexportStep, export_path
+from blackstart.drills.faults.nas_ports import BLOCKED_PORTS, BlockTcpPortStep
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import PROTOCOLS, Value
-from blackstart.model.faults.steps import Answers, Export, FaultStep, UndoStep
+from blackstart.model.faults.steps import Answers, Export, FaultStep
 from blackstart.model.faults.strength import FaultParameterRequirement, RealisticFaultCriteria
-from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.hosts.client_mounts import READ_TABLE
-from blackstart.model.hosts.mount_probe import PORTS, MountProbeResult, MountState
+from blackstart.model.hosts.mount_probe import MountProbeResult, MountState
+from blackstart.model.outages.share_clients import shares_of
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import NfsMount
 from blackstart.pace import paced
 
-BLOCKED_PORTS = {
-    "nfs": {"blackstart_nas_block": PORTS["nfs"]},
-    "smb": {"blackstart_nas_block_smb": PORTS["smb"], "blackstart_nas_block_netbios": 139},
-}
-"""The nftables table of each port of a protocol. SMB clients fall back to the NetBIOS port."""
 EXPORTS = "exportfs -s"
 DECLARED = "cat /etc/exports /etc/exports.d/*.exports 2>/dev/null; true"
 EFFECT_TIMEOUT_S = paced(20.0)
 """Seconds within which clients must show the fault; each mount test contacts the server."""
+UNOBSERVED = "the clients' timeouts, and whether they use their shares during the outage"
 _IDLE_TIMEOUTS = "idle_timeouts"
 _ROOT = re.compile(r"[(,]fsid=(?:0|root)[,)]")
 _EXPORT = re.compile(r"^(\S+)\s+([^\s(]+)\((\S*)\)$")
-
-
-class BlockTcpPortStep(FaultStep):
-    """Drop every packet to one TCP port of the host, so that its clients hang (nft(8)).
-
-    The rule is in a separate table with priority -300, so existing rules are untouched and deleting
-    the table undoes it.
-    """
-
-    kind: Literal["drop-port"] = "drop-port"
-    table: OwnTable
-    port: Annotated[int, Field(ge=1, le=65535)]
-
-    def cuts_network(self) -> bool:
-        """Return ``False``: interfaces and routes stay, and the undo deletes the table."""
-        return False
-
-    def possible(self) -> str:
-        """Return a test that nft works and that the table does not exist yet."""
-        return DeleteNftTableStep(table=self.table).proof()
-
-    def command(self) -> str:
-        """Return the command that creates the table and its rule in one transaction."""
-        rules = (
-            f"table inet {self.table} {{ chain input {{ type filter hook input priority -300; "
-            f"tcp dport {self.port} drop; }}; }}"
-        )
-        return f"printf '%s\\n' '{rules}' | nft -f -"
-
-    def undo(self) -> tuple[UndoStep, ...]:
-        return (DeleteNftTableStep(table=self.table),)
-
-    def drops(self, peer: str | None, port: int) -> bool:
-        return peer is None and port == self.port
 
 
 @dataclass(frozen=True)
@@ -178,6 +142,11 @@ class NasFault(HostFault):
         )
         if not shown.holds or (MountState.NOT_MOUNTED not in states and mounts == witnesses):
             return shown
+        in_place = self._confirm_changes(site, plan)
+        return shown if in_place.holds and shown.detail else in_place
+
+    def _confirm_changes(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Confirm on the changed host that none of the fault's changes has been undone."""
         undone = [
             action.kind for action in plan.undo if self.command_succeeds(site, action.proof())
         ]
@@ -185,9 +154,7 @@ class NasFault(HostFault):
             return FaultConfirmation(
                 False, f"{self.target}: the fault was undone early: {', '.join(undone)}"
             )
-        return FaultConfirmation(
-            True, shown.detail or f"{self.target}: the fault is still in place"
-        )
+        return FaultConfirmation(True, f"{self.target}: the fault is still in place")
 
     def _wait_for_mount_states(
         self, site: SiteDrivers, mounts: Mounts, states: frozenset[MountState]
@@ -255,28 +222,69 @@ class NasOutageFault(NasFault):
         return replace(self, protocols=protocols)
 
     def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
-        """Require every protocol that a declared mount uses, for as long as a real outage."""
+        """Require every protocol that a client uses, for as long as a real outage."""
         mounts = self._served_mounts(site)
+        used = {mount.protocol for mount in mounts.values()} or self._connected_protocols(site)
         protocols = (
             FaultParameterRequirement(
                 PROTOCOLS.name, (name,), f"an outage of {name.upper()}, which keeps running"
             )
-            for name in sorted({mount.protocol for mount in mounts.values()})
+            for name in sorted(used)
         )
         return RealisticFaultCriteria(
-            (*timeout_requirements(site, mounts), *protocols), servers=(self.target,)
+            (*timeout_requirements(site, mounts), *protocols),
+            servers=(self.target,),
+            untested=() if mounts else (UNOBSERVED,),
         )
 
+    def _connected_protocols(self, site: SiteDrivers) -> set[str]:
+        return {
+            protocol
+            for protocol in PROTOCOLS.choices
+            if nas_connections.connected_hosts(site, self.target, (protocol,))
+        }
+
     def mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
-        """Return the declared mounts of the protocols. Raises ``Rejected`` if one has none."""
+        """Return the protocols' declared mounts. Raises ``Rejected`` if only some have one."""
+        served = self._served_mounts(site).values()
         if not self.protocols:
-            used = sorted({mount.protocol for mount in self._served_mounts(site).values()})
+            used = sorted({mount.protocol for mount in served} or self._connected_protocols(site))
             raise Rejected(
-                f"the consent of {self.target} to {self.name} allows no protocol that its declared "
-                f"mounts use; write `protocols: [{', '.join(used)}]` in it"
+                f"the consent of {self.target} to {self.name} allows no protocol that its "
+                f"clients use; write `protocols: [{', '.join(used)}]` in it"
             )
+        if not served:
+            return {}
         affected = {name for used in self.protocols for name in self._mounts_using(site, used)}
         return {name: mount for name, mount in site.inventory.mounts.items() if name in affected}
+
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
+        """Add the connected hosts that have no declared mount. Raises ``DriverError``."""
+        if declared := super().blast_radius(site):
+            return (*declared, *nas_connections.other_shares(site, self.target, self.protocols))
+        hosts = nas_connections.require_connected_hosts(site, self.target, self.protocols)
+        return tuple(map(shares_of, hosts))
+
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Confirm the fault on the declared mounts, or at the server if there are none."""
+        if self.mounts(site):
+            return super().prove_active(site, plan)
+        confirm = partial(self._confirm_at_server, site, plan)
+        return poll_until_proven(site, confirm, bound_s=EFFECT_TIMEOUT_S, host=self.target)
+
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Confirm that the fault is still active, in the same place."""
+        if self.mounts(site):
+            return super().prove_lasting(site, plan)
+        return self.prove_active(site, plan)
+
+    def _confirm_at_server(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        in_place = self._confirm_changes(site, plan)
+        if not in_place.holds:
+            return in_place
+        if plan.stopped_units:
+            return nas_connections.confirm_disconnected(site, self.target, self.protocols)
+        return FaultConfirmation(True, f"{self.target} drops the packets of all its clients")
 
 
 @dataclass(frozen=True)
@@ -302,13 +310,16 @@ class NasStopFault(NasOutageFault):
     def _require_persistent_exports(self, site: SiteDrivers) -> None:
         shown = self._read_lines(site, DECLARED)
         lines = [line for line in shown if not line.startswith("#")]
-        declared = {line.split()[0].strip('"') for line in lines}
-        roots = [line.split()[0].strip('"') for line in lines if _ROOT.search(line)]
-        paths = sorted({str(mount.export) for mount in self._mounts_using(site, "nfs").values()})
-        lost = [path for path in paths if server_path_of_export(path, roots, declared) is None]
+        declared = {export_path(line) for line in lines}
+        roots = [export_path(line) for line in lines if _ROOT.search(line)]
+        mounts = self.mounts(site).values()
+        if paths := {str(mount.export) for mount in mounts if mount.protocol == "nfs"}:
+            lost = {path for path in paths if not server_path_of_export(path, roots, declared)}
+        else:
+            lost = {export_path(line) for line in self._read_lines(site, EXPORTS)} - declared
         if lost:
             raise Rejected(
-                f"{self.target}: {', '.join(lost)} is not listed in /etc/exports or "
+                f"{self.target}: {', '.join(sorted(lost))} is not listed in /etc/exports or "
                 "/etc/exports.d, so the NFS server would not export it after a restart; add it "
                 "there"
             )
@@ -435,6 +446,7 @@ CHANGES = (
     NfsUnexportStep(path="/example", client="198.51.100.73", options="ro,x73"),
 )
 ANSWERS: Answers = {
+    **nas_connections.ANSWERS,
     **nas_servers.ANSWERS,
     READ_TABLE: simulated_mount_table,
     EXPORTS: lambda host: _format_exports(host.exported),

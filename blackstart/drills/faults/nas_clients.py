@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
-from typing import TypeVar
+from typing import TypeVar, get_args
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
@@ -14,12 +14,14 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.parameters import DURATION, PROTOCOLS
 from blackstart.model.faults.steps import SimulatedHostProtocol
 from blackstart.model.faults.strength import FaultParameterRequirement, duration_beyond
+from blackstart.model.faults.table import kind_of
 from blackstart.model.hosts.client_mounts import READ_TABLE, MountTable
 from blackstart.model.hosts.mount_probe import (
     MountProbeResult,
     mount_probe_command,
     parse_mount_probe,
 )
+from blackstart.model.hosts.open_writes import ShareProtocol
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.values.durations import format_duration
@@ -37,6 +39,20 @@ def affected_mounts(inventory: Inventory, plan: FaultPlan) -> tuple[NfsMount, ..
     """Return the declared mounts in a plan's blast radius."""
     declared = inventory.mounts.items()
     return tuple(mount for name, mount in declared if subject("mount", name) in plan.blast_radius)
+
+
+def interrupted_protocols(inventory: Inventory, plan: FaultPlan) -> frozenset[ShareProtocol]:
+    """Return the protocols of a plan's declared mounts, and those that its strength names."""
+    protocols = {mount.protocol for mount in affected_mounts(inventory, plan)}
+    if isinstance(chosen := plan.strength.values.get(PROTOCOLS.name), tuple):
+        protocols.update(protocol for protocol in get_args(ShareProtocol) if protocol in chosen)
+    return frozenset(protocols)
+
+
+def is_confirmed_at_server(inventory: Inventory, plan: FaultPlan) -> bool:
+    """Return whether a plan is an outage of a NAS that has no declared mount."""
+    is_outage = kind_of(plan.fault).interrupts_shares == "server"
+    return is_outage and not affected_mounts(inventory, plan)
 
 
 def probe_mount(

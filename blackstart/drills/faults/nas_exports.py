@@ -1,4 +1,4 @@
-"""The steps that remove an NFS export and restore it."""
+"""The steps that remove an NFS export and restore it, and the parser of an export's path."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from blackstart.linux.mounts import unescape
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
 
 ExportPath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9/._-]{1,200}$")]
@@ -76,3 +77,9 @@ class NfsUnexportStep(FaultStep):
 
     def simulate(self, host: SimulatedHostProtocol) -> None:
         host.exported = {it for it in host.exported if it[:2] != (self.path, self.client)}
+
+
+def export_path(line: str) -> str:
+    """Return the path in a line of exports(5), or of the output of ``exportfs -s``."""
+    path = line.split('"')[1] if line.startswith('"') else line.split(maxsplit=1)[0]
+    return unescape(path).rstrip("/") or "/"

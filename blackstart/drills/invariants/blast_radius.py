@@ -10,6 +10,7 @@ from collections.abc import Iterator
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.outages.samples import ProbeOutage, ProbeSeries, longest_silence_s, outages
+from blackstart.model.outages.share_clients import shares_of
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.hosting import dhcp_hosts
 from blackstart.model.site.inventory import Inventory
@@ -36,8 +37,10 @@ def is_in_blast_radius(evidence: DrillEvidence, full_name: str) -> bool:
     if host is None or (kind == "mount" and host in inventory.nodes):
         return True
     stored = kind != "guest" and any(_is_on_host(inventory, host, item) for item in radius)
-    guest = inventory.guests.get(host)
-    return stored or host in radius or (guest is not None and guest.node in radius)
+    if stored or host in radius or (kind != "guest" and shares_of(host) in radius):
+        return True
+    guest = inventory.guests.get(host)  # its disks may be on a share of its node
+    return guest is not None and not radius.isdisjoint({guest.node, shares_of(guest.node)})
 
 
 def _is_on_host(inventory: Inventory, host: str, item: str) -> bool:

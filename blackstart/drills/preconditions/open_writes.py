@@ -28,6 +28,10 @@ GUEST_DISK_TIMEOUT_S = 30.0
 """The time after which a guest's disk driver gives up."""
 MIN_UPLOAD_BYTES = 16 * 1024
 """By how much a client's requests must exceed twice the replies to count as an upload."""
+UNLISTED_BECAUSE = {
+    "nfs": "as over NFSv3 (mount the share with NFSv4, or declare a login)",
+    "smb": "because smbstatus does not see its SMB server (declare a login)",
+}
 
 
 @dataclass(frozen=True)
@@ -95,6 +99,21 @@ class OpenWriteRiskAnalyzer:
                 f"{self._describe_client(suspects)} has an NFSv3 write lock on {locks[0].path}"
                 f"{_and_more(len(locks))} on {self.outage.target}"
             )
+
+    def unlisted_clients(self) -> Iterator[str]:
+        """Describe the clients whose open files neither they nor the server can list.
+
+        An undeclared machine counts only if no mount is declared.
+        """
+        machines = address_map(self.inventory)
+        for protocol, client in self._served.unlisted:
+            if protocol not in self.outage.protocols or self._host_at(client) is not None:
+                continue
+            if machines.machine_at(client) or not self.outage.mounts:
+                yield (
+                    f"{self._describe_client(client)} may have files open for writing that "
+                    f"{self.outage.target} cannot list, {UNLISTED_BECAUSE[protocol]}"
+                )
 
     def _risk_on(self, mount: ShareMount, files: list[FileOpenForWriting]) -> str | None:
         if mount.mode != "hard":

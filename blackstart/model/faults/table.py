@@ -29,9 +29,9 @@ from blackstart.model.faults.parameters import (
 )
 
 Kind = Literal["nodes", "guests"]
-Need = Literal["out-of-band", "power-control", "mounts", "shares", "compose", "ssh"]
+Need = Literal["out-of-band", "power-control", "clients", "mounts", "shares", "compose", "ssh"]
 """What the inventory must declare for a fault's target. ``out-of-band`` is a BMC;
-``power-control`` is a BMC or a power switch."""
+``power-control`` is a BMC or a power switch; ``clients`` is a served mount, or ``role: nas``."""
 ShareScope = Literal["server", "exports", "client"]
 """Which shares a fault interrupts: all that the target serves, only the exports of the declared
 mounts (whose clients get errors at once, even on hard mounts), or those that the target mounts."""
@@ -148,7 +148,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     "nas-stop": FaultKind(
         _HOST,
         module="blackstart.drills.faults.nas",
-        needs="mounts",
+        needs="clients",
         interrupts_shares="server",
         fencing="never",
         stops_units=True,
@@ -157,7 +157,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     "nas-block": FaultKind(
         _HOST,
         module="blackstart.drills.faults.nas",
-        needs="mounts",
+        needs="clients",
         interrupts_shares="server",
         fencing="never",
         parameters=(NAS_DURATION, PROTOCOLS),

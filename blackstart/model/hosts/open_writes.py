@@ -85,6 +85,7 @@ class NasWriteActivity(Record):
 
     ``locks`` are the NFSv3 write locks that lasted for the whole sample. ``nfs_written`` is the
     number of bytes that the kernel's NFS server wrote during it, if that server is running.
+    ``unlisted`` has the protocol and address of each client whose open files it may not know.
     """
 
     files: tuple[NasClientOpenFile, ...] = ()
@@ -92,6 +93,7 @@ class NasWriteActivity(Record):
     traffic: tuple[NasClientTraffic, ...] = ()
     exports: tuple[NfsExport, ...] = ()
     nfs_written: int | None = None
+    unlisted: tuple[tuple[ShareProtocol, str], ...] = ()
 
 
 class HostShareWrites(Record):

@@ -20,11 +20,12 @@ from blackstart.model.site.document import (
     section,
     text,
 )
+from blackstart.model.site.hosting import nas_outage_consents
 from blackstart.model.site.inventory import Inventory
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
 _EXCLUDE_UNITS = "exclude_units"
-_ON_FILE_SERVER: tuple[Need, ...] = ("mounts",)
+_ON_FILE_SERVER: tuple[Need, ...] = ("clients", "mounts")
 """The prerequisites of the faults that change a NAS, and so need its login too."""
 
 
@@ -131,6 +132,13 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
         "add `out_of_band:`, `ipmi:` or `power_switch:` to the node, or remove this "
         "`may_break:` entry",
     ),
+    "clients": (
+        lambda document, name, body: (
+            body.get("role") == "nas" or _serves_a_mount(document, name, body)
+        ),
+        "{fault} applies to a NAS, but '{name}' has no `role: nas` and serves no declared mount",
+        "add `role: nas`, declare a mount in `mounts:` with server: {name}, or remove this consent",
+    ),
     "mounts": (
         _serves_a_mount,
         "{fault} is measured on the NFS clients of '{name}', but no such mount is declared",
@@ -177,6 +185,8 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
             return False
     if row.needs in _ON_FILE_SERVER and name in inventory.guests and not declared.ssh:
         return False
+    if row.needs == "clients" and nas_outage_consents(inventory, name):
+        return True
     if row.needs is None or required_values(inventory, name, fault):
         return True
     document = {

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from blackstart.model.faults.table import kind_of
+
 if TYPE_CHECKING:
-    from blackstart.model.site.inventory import HostService, Inventory, NameServer
+    from blackstart.model.site.inventory import Consent, HostService, Inventory, NameServer
 
 
 def running_hosts(inventory: Inventory) -> list[str]:
@@ -86,6 +88,12 @@ def nas_hosts(inventory: Inventory) -> list[str]:
     hosts = inventory.nodes | inventory.guests
     by_role = (name for name, host in hosts.items() if host.role == "nas")
     return _sorted_names([*by_role, *(mount.server for mount in inventory.mounts.values())])
+
+
+def nas_outage_consents(inventory: Inventory, host: str) -> list[Consent]:
+    """Return a host's consents to the faults that make its file servers unavailable."""
+    consents = inventory.may_break(host).items()
+    return [consent for fault, consent in consents if kind_of(fault).interrupts_shares == "server"]
 
 
 def _declared_to_run(inventory: Inventory, service: HostService) -> list[str]:

@@ -23,6 +23,7 @@ from blackstart.model.hypervisors.guest_ids import (
     hypervisor_of,
     proxmox_cluster_members,
 )
+from blackstart.model.outages.share_clients import assumed_mounts
 from blackstart.model.outages.subjects import MAAS_API, guest_hosting_subject
 from blackstart.model.site.hosting import docker_hosts, has_guests, maas_hosts, nas_hosts
 from blackstart.model.site.inventory import Guest, Inventory, NfsMount, Node
@@ -201,7 +202,7 @@ class SimulatedSiteState:
     def _file_server_units(self, name: str) -> Iterator[str]:
         if name in nas_hosts(self.inventory):
             yield from SERVING["nfs"]
-        if (name, "smb") in {(it.server, it.protocol) for it in self.inventory.mounts.values()}:
+        if any(protocol == "smb" for _, protocol in assumed_mounts(self.inventory, name)):
             yield from SERVING["smb"]
 
     def _units_of(self, name: str, node: Node) -> Iterator[str]:

@@ -1,1 +1,1 @@
-suspended: [8.0, 100]
+suspended: [8.5, 100]

@@ -15,6 +15,7 @@ from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
+from blackstart.drills.engine.measurements.share_clients import ShareClientCoverage
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.measurements.workloads import DrillWorkloads
 
@@ -26,6 +27,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
     return [
         ConsoleRecorder(drill),
+        ShareClientCoverage(drill),
         DhcpServerReporter(drill),
         DhcpLeaseObserver(drill),
         service_outages,

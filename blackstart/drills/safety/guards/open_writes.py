@@ -6,7 +6,11 @@ import shlex
 from dataclasses import replace
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.faults.nas_clients import affected_mounts
+from blackstart.drills.faults.nas_clients import (
+    affected_mounts,
+    interrupted_protocols,
+    is_confirmed_at_server,
+)
 from blackstart.drills.preconditions.open_writes import (
     MAX_HARD_WAIT_S,
     OpenWriteRiskAnalyzer,
@@ -20,15 +24,13 @@ from blackstart.drills.safety.guards.base import (
 )
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.safety.scenario_id import select_scenario
-from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of
-from blackstart.model.hosts.open_writes import FileServerQuery, ShareProtocol
+from blackstart.model.hosts.open_writes import FileServerQuery
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_LISTED = 8
-_PROTOCOLS: tuple[ShareProtocol, ...] = ("nfs", "smb")
 
 
 class NoOpenWritesGuard:
@@ -57,6 +59,7 @@ class NoOpenWritesGuard:
             for host in required
             if host not in readable
         ]
+        unknown += rules.unlisted_clients()
         if risks or unknown:
             return self._refusal(request, rules, risks, unknown)
         clients = f", and {outage.target} reports no other client that writes" if query else ""
@@ -91,6 +94,8 @@ def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> s
     # A twin is read over ssh, so a NAS without a login cannot have one.
     if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
         return ""
+    if is_confirmed_at_server(inventory, plan):  # its clients may have no login either
+        return ""
     selection = select_scenario(terms.scenario, terms.test)
     arguments = shlex.join(["drill", "--twin", *selection, *plan.strength.options()])
     return f". To drill copies of the machines instead, run: {blackstart_command(arguments)}"
@@ -114,12 +119,10 @@ def _longest_safe_duration_s(plan: FaultPlan, rules: OpenWriteRiskAnalyzer) -> i
 def _outage_of(request: SafetyGuardContext, scope: ShareScope) -> PlannedShareOutage:
     plan, strength = request.plan, request.plan.strength
     mounts = affected_mounts(request.site.inventory, plan)
-    protocols = {mount.protocol for mount in mounts}
-    if isinstance(chosen := strength.values.get(PROTOCOLS.name), tuple):
-        protocols |= {protocol for protocol in _PROTOCOLS if protocol in chosen}
+    protocols = interrupted_protocols(request.site.inventory, plan)
     stall_s = client_stall_s(plan.fault, strength.duration_s)
     is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
-    return PlannedShareOutage(scope, plan.target, mounts, frozenset(protocols), is_long, stall_s)
+    return PlannedShareOutage(scope, plan.target, mounts, protocols, is_long, stall_s)
 
 
 def _hosts_with_login(inventory: Inventory) -> list[str]:

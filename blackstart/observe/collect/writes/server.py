@@ -74,7 +74,30 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> NasWriteActivity:
         traffic=tuple(_traffic_between(first, last)),
         exports=tuple(_parse_exports(outputs.get("exports", ()), first, last)),
         nfs_written=written,
+        unlisted=tuple(_unlisted_clients(last, outputs)),
     )
+
+
+def _unlisted_clients(
+    sample: _FileServerCounters, outputs: Mapping[str, Sequence[str]]
+) -> Iterator[tuple[ShareProtocol, str]]:
+    """Yield the clients that have a connection for which the server lists no open files.
+
+    Linux uses one connection for each version of NFS. A client with ``nconnect`` has more, and
+    cannot be told from one that also uses NFSv3.
+    """
+    connections = Counter(
+        (protocol, address_of_endpoint(endpoint)) for protocol, endpoint in sample.received
+    )
+    nfs4_clients = Counter(
+        address_of_endpoint(line.split('"')[1])
+        for line in outputs.get("nfs4", ())
+        if line.startswith("address: ")
+    )
+    for (protocol, client), count in connections.items():
+        is_listed = count <= nfs4_clients[client] if protocol == "nfs" else outputs.get("samba")
+        if not is_listed:
+            yield protocol, client
 
 
 @dataclass

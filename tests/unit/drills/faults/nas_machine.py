@@ -53,6 +53,11 @@ case "$1 $2" in
 "delete table") rm {state}/table ;;
 esac
 """
+SS = """\
+echo 'Recv-Q Send-Q Local Address:Port Peer Address:Port Process'
+[ "$(cat {state}/nfs-server.service)" = inactive ] && ! [ -e {state}/other-server ] && exit 0
+cat {state}/connections
+"""
 # 137 is what timeout(1) reports of a question that hung; no test here waits for that.
 STAT = """\
 name=${{5##*/}}
@@ -75,11 +80,18 @@ class NasMachine:
         self.state = self.root / "state"
         self.state.mkdir()
         self.exported(VMS, MEDIA, MEDIA_V6, OTHER)
+        self.connected()
         self.etc_exports = "/export/vms 10.0.0.0/24(rw)\n/export/media *(ro)\n"
         (self.state / "nfs-server.service").write_text("active\n")
         self.away: set[str] = set()
         self.ran: list[tuple[str, str]] = []
-        programs = {"systemctl": SYSTEMCTL, "exportfs": EXPORTFS, "nft": NFT, "stat": STAT}
+        programs = {
+            "systemctl": SYSTEMCTL,
+            "exportfs": EXPORTFS,
+            "nft": NFT,
+            "ss": SS,
+            "stat": STAT,
+        }
         for name, text in programs.items():
             tool(self.root, name, text.format(state=self.state))
         self._shell = LocalRunner(self.root)
@@ -87,6 +99,11 @@ class NasMachine:
     def exported(self, *lines: str) -> None:
         """The server's table of exports."""
         (self.state / "etab").write_text("".join(f"{line}\n" for line in sorted(lines)))
+
+    def connected(self, *clients: str, port: int = 2049) -> None:
+        """Set the addresses that have a connection to the server."""
+        lines = (f"0      0      10.0.0.20:{port}   {client}:911\n" for client in clients)
+        (self.state / "connections").write_text("".join(lines))
 
     @property
     def exports(self) -> list[str]:

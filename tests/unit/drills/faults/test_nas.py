@@ -200,13 +200,65 @@ def test_stale_nfs_handle_fault_is_not_confirmed_when_a_mount_hangs_instead(
     assert "mount/vms on pve hangs" in proof.detail
 
 
-@pytest.mark.parametrize("make", ALL)
-def test_nas_fault_is_rejected_without_a_declared_mount(
-    machine: NasMachine, make: Callable[[str], NasFault]
-) -> None:
+def test_stale_handle_fault_is_rejected_without_a_declared_mount(machine: NasMachine) -> None:
     with pytest.raises(Rejected, match=r"declares no mount from.*add mounts: {NAME: {host: HOST"):
-        make("nas").plan(site_with(machine, mounts={}))
+        unexport_nas_shares("nas").plan(site_with(machine, mounts={}))
     assert machine.ran == []
+
+
+@pytest.mark.parametrize("make", [stop_nas_file_server, block_ports_on_nas])
+@pytest.mark.parametrize("works", [True, False])
+def test_outage_without_a_declared_mount_is_confirmed_at_the_server(machine, make, works):
+    machine.exported(VMS, MEDIA)
+    machine.connected("[::ffff:10.0.0.101]", "10.0.0.77")
+    fault, site = make("nas"), site_with(machine, mounts={})
+    plan = planned(fault, site)
+    assert plan.blast_radius == ("shares/box",)
+    if not works:
+        machine.does("lie")
+    fault.inject(site, plan)
+    assert fault.prove_active(site, plan).holds is works
+    fault.revert(site, plan)
+    assert not fault.prove_lasting(site, plan).holds
+    assert {host for host, _ in machine.ran} == {"nas"}
+
+
+def test_stop_is_not_confirmed_while_another_server_keeps_the_clients(machine):
+    machine.exported(VMS)
+    machine.connected("10.0.0.101")
+    machine.does("other-server")
+    fault, site = stop_nas_file_server("nas"), site_with(machine, mounts={})
+    plan = planned(fault, site)
+    fault.inject(site, plan)
+    proof = fault.prove_active(site, plan)
+    assert (proof.holds, proof.detail) == (False, "nas still serves 10.0.0.101")
+
+
+@pytest.mark.parametrize(
+    ("client", "port", "remedy"),
+    [
+        ("10.0.0.101", 445, "start a client"),
+        ("10.0.0.77", 2049, "declare the machine at 10.0.0.77"),
+    ],
+)
+def test_outage_without_a_known_client_is_rejected(machine, client, port, remedy):
+    machine.connected(client, port=port)
+    with pytest.raises(Rejected, match=f"connected to nas over NFS; {remedy}"):
+        block_ports_on_nas("nas").plan(site_with(machine, mounts={}))
+
+
+def test_stop_without_a_declared_mount_needs_every_export_to_be_saved(machine):
+    machine.connected("10.0.0.101")
+    machine.etc_exports = '"/export/vms"\\\n\t*(rw)\n/export/media/ *(ro)\n'
+    with pytest.raises(Rejected, match=r"nas: /export/media2 is not listed in /etc/exports"):
+        stop_nas_file_server("nas").plan(site_with(machine, mounts={}))
+
+
+def test_connected_host_without_a_declared_mount_joins_the_blast_radius(machine):
+    machine.connected("10.0.0.11", "10.0.0.101")
+    vms = inventory().mounts["vms"]
+    plan = block_ports_on_nas("nas").plan(site_with(machine, mounts={"vms": vms}))
+    assert plan.blast_radius == ("mount/vms", "shares/box")
 
 
 def test_stale_nfs_handle_fault_unexports_the_real_path_of_a_symlinked_export(

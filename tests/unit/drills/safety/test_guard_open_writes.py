@@ -283,3 +283,11 @@ def test_waived_stale_drill_spares_an_export_with_an_open_image(
     assert list(tuned.fault.mounts(request.site)) == affected
     notes = [text for text in tuned.strength.untested if text.startswith("/export/vms")]
     assert len(notes) == len(exports) - len(affected)
+
+
+def test_declared_client_that_neither_side_can_read_is_refused(tmp_path: Path) -> None:
+    guest = next(name for name in SITE.guests if SITE.ssh_of(name) is None)
+    unlisted = (("nfs", CLIENT), ("nfs", str(SITE.guests[guest].address)))
+    text = refusal(NAME, outage(tmp_path, a2=serving(unlisted=unlisted)))
+    assert f"{guest} ({unlisted[1][1]}), which blackstart cannot read, may have files open" in text
+    assert not is_refused(outage(tmp_path, a2=serving(unlisted=unlisted[:1])))

@@ -22,7 +22,8 @@ SMB_SHARE = SHARE | {"protocol": "smb"}
         ("nodes", "nas-block", {}, {"mounts": {"m": SHARE}}, None),
         ("nodes", "nas-block", {}, {"mounts": {"m": SMB_SHARE}}, "SMB, which this does not allow"),
         ("nodes", "nas-stale", {}, {"mounts": {"m": SMB_SHARE}}, "is declared"),
-        ("nodes", "nas-block", {}, {"mounts": {"m": {"server": "b"}}}, "is declared"),
+        ("nodes", "nas-block", {}, {"mounts": {"m": {"server": "b"}}}, "no declared mount"),
+        ("nodes", "nas-block", {"role": "nas"}, {}, None),
     ],
 )
 def test_consent_to_a_fault_that_does_not_fit_its_target_is_one_problem(

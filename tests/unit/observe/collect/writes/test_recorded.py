@@ -114,3 +114,26 @@ def test_text_and_json_forms_of_smbstatus_agree() -> None:
 def test_failed_section_is_an_error(change: dict[str, Any], message: str) -> None:
     with pytest.raises(DriverError, match=message):
         risks(recording("harmless") | change)
+
+
+@pytest.mark.parametrize(
+    ("hidden", "mounts", "expected"),
+    [
+        (":740", (), []),
+        ("nothing", (), ["NFSv3"]),
+        ("nothing", (MOUNT,), []),
+        (":740|^samba", (), ["smbstatus"]),
+    ],
+    ids=["only NFSv4", "also NFSv3", "beside a declared mount", "ksmbd"],
+)
+def test_client_whose_open_files_the_server_cannot_list_is_a_risk(hidden, mounts, expected):
+    outputs = {
+        name: [line for line in lines if not re.search(hidden, f"{name} {line}")]
+        for name, lines in recording("harmless").items()
+    }
+    protocols = frozenset({"nfs", "smb"})
+    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery("a1", protocols))
+    outage = PlannedShareOutage("server", "a1", mounts, protocols, is_long=True)
+    texts = [*OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes}).unlisted_clients()]
+    assert [re.findall("NFSv3|smbstatus", text)[0] for text in texts] == expected
+    assert all(text.startswith(LAPTOP) for text in texts)

@@ -1,0 +1,39 @@
+"""The clients of a NAS that have no declared mount.
+
+A blast radius lists each as ``shares/HOST``, which stands for whatever that host mounts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.site.hosting import nas_outage_consents, running_hosts
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.without_ssh import appliances
+
+_PREFIX = "shares/"
+
+
+def shares_of(host: str) -> str:
+    """Return the blast radius entry for the undeclared mounts of a host."""
+    return _PREFIX + host
+
+
+def share_clients(blast_radius: Iterable[str]) -> list[str]:
+    """Return the hosts whose undeclared mounts are in a blast radius."""
+    return [entry.removeprefix(_PREFIX) for entry in blast_radius if entry.startswith(_PREFIX)]
+
+
+def assumed_mounts(inventory: Inventory, server: str) -> list[tuple[str, str]]:
+    """Return the clients that a simulation assumes for a NAS, each with its protocol.
+
+    Without a declared mount, these are the other hosts, over each protocol that a consent allows.
+    """
+    if mounts := [mount for mount in mounts_to_probe(inventory).values() if mount.server == server]:
+        return [(mount.host, mount.protocol) for mount in mounts]
+    consents = nas_outage_consents(inventory, server)
+    protocols = {protocol for consent in consents for protocol in consent.protocols or ("nfs",)}
+    others = [host for host in running_hosts(inventory) if host != server]
+    clients = [host for host in others if host not in appliances(inventory)] or others
+    return [(client, protocol) for client in clients for protocol in sorted(protocols)]
