@@ -59,7 +59,7 @@ _NAME: TypeAdapter[str] = TypeAdapter(Fqdn)
 class DiscoveredMounts:
     """The discovered NFS and SMB mounts and their servers.
 
-    - ``entries``: mounts whose server is a node.
+    - ``entries``: mounts whose server is a node or a guest.
     - ``stores``: the address by name of each server that is added as a node without a login.
     - ``servers``: servers that may or may not be nodes; ``waiting`` has their mounts.
     - ``left_out``: why each remaining mount cannot be declared.
@@ -79,7 +79,7 @@ def mounts_of(
     *,
     whole: bool = False,
 ) -> DiscoveredMounts:
-    """Collect the hosts' NFS and SMB mounts, and match their servers to nodes.
+    """Collect the hosts' NFS and SMB mounts, and match their servers to nodes and guests.
 
     ``nodes`` and ``guests`` map all declared names to addresses. A server that is known only by its
     address is added as a node ``nasN``, unless it might be a guest or a host that did not answer.
@@ -89,6 +89,7 @@ def mounts_of(
     waiting: dict[str, Mapping[str, str]] = {}
     servers: dict[str, str] = {}
     left_out: list[str] = []
+    machines = {**nodes, **guests}
     for item in found.placed:
         if item.section == "guests" and "ssh" not in found.ssh_override_entry(item.name):
             continue
@@ -96,7 +97,7 @@ def mounts_of(
             where = f"{item.name} mounts {mount.source} at {mount.target}"
             protocol = PROTOCOL_OF_TYPE.get(mount.fstype)
             server, export = server_and_export(mount)
-            node = _node_of_mount_server(server, found, nodes)
+            node = _host_of_mount_server(server, found, machines)
             why = ""
             if protocol is None:
                 why = f"{where} ({mount.fstype}); only NFS and SMB mounts are discovered"
@@ -104,10 +105,10 @@ def mounts_of(
                 why = f"{where}; `mounts:` does not support this path"
             elif node is None:
                 address = ApiEndpoint(server, 0).stable_ip
-                if address is None or address in guests.values():
-                    why = f"{where}; declare its server as a node (role: nas)"
+                if address is None:
+                    why = f"{where}; declare its server as a node or guest (role: nas)"
                 else:
-                    taken = {*nodes, *guests, *servers.values()}
+                    taken = {*machines, *servers.values()}
                     own = found.hosts.files_only.get(address, "")
                     node = servers.setdefault(address, _unused_nas_name(own, taken))
             if why or node is None:
@@ -117,7 +118,7 @@ def mounts_of(
             body = {"host": item.name, "path": mount.target, "server": node, "export": export}
             if protocol == "smb":
                 body["protocol"] = protocol
-            sure = node in nodes or _is_separate_machine(node, servers, found, whole=whole)
+            sure = node in machines or _is_separate_machine(node, servers, found, whole=whole)
             kept = entries if sure else waiting
             kept[_unused_label(called, {**entries, **waiting})] = body
         left_out += describe_missing_mounts(item.name, item.host.seen)
@@ -398,19 +399,19 @@ def _render_commented_out(entry: Mapping[str, Any]) -> Iterator[str]:
     yield from (f"# {line}" for line in dump_yaml(entry, 2).splitlines())
 
 
-def _node_of_mount_server(
-    server: str, found: HostInventoryEntries, nodes: Mapping[str, str]
+def _host_of_mount_server(
+    server: str, found: HostInventoryEntries, machines: Mapping[str, str]
 ) -> str | None:
-    """Return the node that a mount's server refers to, by address or by name."""
+    """Return the node or guest that a mount's server refers to, by address or by name."""
     address = canonical_address(server)
-    by_address = next((name for name, known in nodes.items() if known == address), None)
+    by_address = next((name for name, known in machines.items() if known == address), None)
     if by_address is not None:
         return by_address
     for item in found.placed:
-        if item.section != "guests" and address in item.host.addresses:
+        if address in item.host.addresses:
             return item.name
     named = to_host_label(server, "") if ApiEndpoint(server, 0).ip is None else ""
-    return named if named in nodes else None
+    return named if named in machines else None
 
 
 def _is_valid_as(kind: TypeAdapter[str], text: str) -> bool:

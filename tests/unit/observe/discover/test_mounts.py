@@ -14,6 +14,7 @@ from blackstart.observe.discover.compare import find_missing_entries, render_com
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from blackstart.observe.discover.merge import add_missing_entries
+from blackstart.observe.discover.services import mounts_of
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.sites.discovered_hosts import plain
 
@@ -61,6 +62,14 @@ def test_discover_declares_smb_mounts_and_idle_automounts() -> None:
     assert "left out: the idle mounts of the autofs map /etc/auto.nas at /nas on home" in text
     assert "anna" not in text
     assert "secret" not in text
+
+
+def test_discover_declares_a_mount_whose_server_is_a_guest() -> None:
+    client = host("home", "192.0.2.10", mounted="192.0.2.20:/srv/films /mnt/films nfs4 rw 0 0")
+    guests = {"truenas": "192.0.2.20"}
+    placement = DiscoveredHosts((client,)).assign_inventory_names({}, guests)
+    mounts = mounts_of(placement, {"home": "192.0.2.10"}, guests)
+    assert [entry["server"] for entry in mounts.entries.values()] == ["truenas"]
 
 
 def test_password_in_a_mount_unit_stays_on_the_host(tmp_path: Path) -> None:
