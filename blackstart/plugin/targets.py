@@ -52,7 +52,7 @@ _SUBJECTS = {
     "compose": "Docker Compose project",
     "mounts": "network mount",
     "nfs": "NFS mount",
-    "nas": "NFS mount, and no other NAS (`role: nas`) that consents to nas-stop or nas-block",
+    "nas": "NFS mount, no NAS (`role: nas`) with a login, and no SMB server that consents",
     "corosync": "Proxmox VE cluster of two or more nodes",
     "libvirt": "hypervisor outside a Proxmox VE cluster",
     "ups": "UPS",
@@ -79,10 +79,12 @@ def _nfs_servers(inventory: Inventory) -> list[str]:
 
 
 def _file_servers(inventory: Inventory) -> list[str]:
-    """List the servers of NFS mounts, and each other NAS that consents to an outage."""
+    """List each NAS, except one that serves only SMB mounts and consents to no outage."""
     servers = hosting.nas_hosts(inventory)
     consenting = (name for name in servers if hosting.nas_outage_consents(inventory, name))
-    return sorted({*_nfs_servers(inventory), *consenting})
+    return sorted(
+        {*_nfs_servers(inventory), *hosting.nas_hosts_without_mounts(inventory), *consenting}
+    )
 
 
 def _nodes_if_ups(inventory: Inventory) -> list[str]:
@@ -301,7 +303,8 @@ def _targets_or_skip_reason(
         return able or _describe_missing_target(metafunc, site, fixture, fault, found)
     if not targets and fault is not None:
         _suggest_consent(metafunc, site, fault, list(site.nodes) if whole else found, whole=whole)
-    if not targets and marker.kwargs.get("optional"):
+    may_lack_clients = serving == "nas" and {*found} <= {*hosting.nas_hosts_without_mounts(site)}
+    if not targets and (marker.kwargs.get("optional") or may_lack_clients):
         return _missing_consent_message(fixture, str(fault))
     return targets
 

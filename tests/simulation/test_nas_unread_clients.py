@@ -9,6 +9,7 @@ import pytest
 from blackstart import block_ports_on_nas, stop_guest, stop_nas_file_server
 from blackstart.drills.engine.measurements.share_clients import describe_evidence
 from blackstart.errors import BlackstartError, Refusal
+from blackstart.model.site.consents import could_consent
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState
 from blackstart.observe.hoststate.model import HostState
@@ -81,9 +82,10 @@ def test_pods_stand_for_a_client_if_they_have_a_volume_on_it(node, volume, expec
     assert [*describe_evidence(site(), "app", {"kubernetes": state})] == expected
 
 
-def test_nas_without_a_declared_mount_is_a_target_only_if_it_consents():
-    assert SERVING["nas"](site()) == ["nas"]
-    assert SERVING["nas"](site(may_break={})) == []
+def test_nas_without_a_declared_mount_is_a_target_if_it_has_a_login():
+    assert SERVING["nas"](site(may_break={})) == ["nas"]
+    assert could_consent(site(may_break={}), "nas", "nas-stop")
+    assert SERVING["nas"](site(may_break={}, ssh=False)) == []
 
 
 def test_stale_handles_need_a_declared_mount():

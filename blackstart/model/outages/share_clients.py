@@ -28,12 +28,12 @@ def share_clients(blast_radius: Iterable[str]) -> list[str]:
 def assumed_mounts(inventory: Inventory, server: str) -> list[tuple[str, str]]:
     """Return the clients that a simulation assumes for a NAS, each with its protocol.
 
-    Without a declared mount, these are the other hosts, over each protocol that a consent allows.
+    Without a declared mount, these are the other hosts, over NFS and any consented protocol.
     """
     if mounts := [mount for mount in mounts_to_probe(inventory).values() if mount.server == server]:
         return [(mount.host, mount.protocol) for mount in mounts]
     consents = nas_outage_consents(inventory, server)
-    protocols = {protocol for consent in consents for protocol in consent.protocols or ("nfs",)}
+    protocols = {"nfs", *(protocol for consent in consents for protocol in consent.protocols or ())}
     others = [host for host in running_hosts(inventory) if host != server]
     clients = [host for host in others if host not in appliances(inventory)] or others
     return [(client, protocol) for client in clients for protocol in sorted(protocols)]

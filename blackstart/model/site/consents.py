@@ -20,7 +20,7 @@ from blackstart.model.site.document import (
     section,
     text,
 )
-from blackstart.model.site.hosting import nas_outage_consents
+from blackstart.model.site.hosting import nas_hosts_without_mounts
 from blackstart.model.site.inventory import Inventory
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
@@ -185,7 +185,7 @@ def could_consent(inventory: Inventory, name: str, fault: str) -> bool:
             return False
     if row.needs in _ON_FILE_SERVER and name in inventory.guests and not declared.ssh:
         return False
-    if row.needs == "clients" and nas_outage_consents(inventory, name):
+    if row.needs == "clients" and name in nas_hosts_without_mounts(inventory):
         return True
     if row.needs is None or required_values(inventory, name, fault):
         return True

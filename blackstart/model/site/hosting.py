@@ -90,6 +90,14 @@ def nas_hosts(inventory: Inventory) -> list[str]:
     return _sorted_names([*by_role, *(mount.server for mount in inventory.mounts.values())])
 
 
+def nas_hosts_without_mounts(inventory: Inventory) -> list[str]:
+    """Return the hosts with ``role: nas`` whose clients a drill must find in their connections."""
+    if len(running_hosts(inventory)) < 2:
+        return []
+    servers = {mount.server for mount in inventory.mounts.values()}
+    return [name for name in nas_hosts(inventory) if name not in servers and inventory.ssh_of(name)]
+
+
 def nas_outage_consents(inventory: Inventory, host: str) -> list[Consent]:
     """Return a host's consents to the faults that make its file servers unavailable."""
     consents = inventory.may_break(host).items()

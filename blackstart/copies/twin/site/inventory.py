@@ -18,6 +18,7 @@ from blackstart.copies.twin.site.survey import TwinCandidates
 from blackstart.model.faults.table import faults
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.site.consents import could_consent, required_values
+from blackstart.model.site.hosting import nas_hosts_without_mounts
 from blackstart.model.site.inventory import Consent, Guest, Inventory, Node, Service, SshAccess
 from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.ip_addresses import endpoint_parts
@@ -139,6 +140,8 @@ def _consenting(twin: Inventory, survey: TwinCandidates, name: str, machine: M) 
             return name in twin.nodes
         if fault == "lease-renewal" and fault not in machine.may_break:
             return name in twin.guests and getattr(survey.originals.get(name), "is_leased", False)
+        if row.needs == "clients" and name in nas_hosts_without_mounts(twin):
+            return fault in machine.may_break
         if row.kills and name in twin.nodes and not twin.guests_of(name):
             return fault in machine.may_break
         return could_consent(twin, name, fault)
