@@ -32,6 +32,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, TOO_EARLY, copies, mark, shared_site
 from tests.support.drills.guard_inputs import answer
+from tests.support.hosts.server_host import ServerHost, ServerRunner
 from tests.support.hosts.stock_host import Host, Runner
 from tests.support.sites.simulated import site_of
 
@@ -71,6 +72,7 @@ ROLES = {
     ("a1", "service-restart", "corosync.service"),
 }
 """What the shipped drills break on the site of the cases."""
+NAME_SERVERS = {"dns1": "named.service", "box": CONTAINER}
 NOT_IN_ALL = {"corosync.service", "nfs-server.service", "web.socket"}
 
 
@@ -82,6 +84,19 @@ def host_services() -> Host:
     host.unit("nfs-server", RequiredBy="gallery.service").unit("gallery", "gallery")
     host.unit("docker", "dockerd").unit("named", "named").unit("corosync", "corosync")
     return host.container(CONTAINER, "example/wiki")
+
+
+def name_server(host: str) -> ServerHost:
+    """Return the sockets of a host on which DNS is served by its entry in ``NAME_SERVERS``."""
+    services = host_services()
+    owners = (
+        service for service in services.services.running if service.name == NAME_SERVERS[host]
+    )
+    (pid,) = next(owners).pids
+    server = ServerHost(
+        str(shared_site().guests[host].address), replace(services, last_pid=int(pid))
+    )
+    return server.listen("*:53")
 
 
 def answer_query(command: str) -> str | None:
@@ -111,6 +126,9 @@ class RunnerWithServices:
     def run(self, host, command, *, timeout_s, stdin=None):
         if "RefuseManualStop" in (stdin or ""):
             return Runner({host: host_services()}).run(host, command, timeout_s=1, stdin=stdin)
+        if "ip -o address" in (stdin or "") or "ss -Hulnp" in (stdin or ""):
+            servers = ServerRunner({host: name_server(host)})
+            return servers.run(host, command, timeout_s=1, stdin=stdin)
         output = answer_query(command) if self.has_units else None
         if output is None:
             return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
@@ -159,6 +177,15 @@ def unit_case(build: Callable[..., Any], name: str, *units: str) -> st.SearchStr
 
     usual = ("web.service", "cache-server.service", "named.service", CONTAINER)
     return st.sampled_from(units or usual).map(case)
+
+
+def server_case(build: Callable[..., Any], name: str) -> st.SearchStrategy[Case]:
+    def case(host: str) -> Case:
+        return Case(
+            build(host, "dns"), name, (host,), NAME_SERVERS[host], needs_units=host != "dns1"
+        )
+
+    return st.sampled_from(["dns1", "box"]).map(case)
 
 
 def simple(build: Callable[..., Any], name: str, host: str, *more: Any, **fields: Any) -> Any:
@@ -226,6 +253,7 @@ CASES_BY_FUNCTION = {
         lambda _: api.renew_all_leases(shared_site())[0], "lease-renewal", "box", may_follow=True
     ),
     "renew_lease": simple(api.renew_lease, "lease-renewal", "box", may_follow=True),
+    "restart_server": server_case(api.restart_server, "service-restart"),
     "restart_service": service_case(api.restart_service, "service-restart"),
     "restart_unit": unit_case(api.restart_unit, "service-restart"),
     "restore_and_start_guests": simple(
@@ -240,6 +268,7 @@ CASES_BY_FUNCTION = {
     "stop_nas_file_server": simple(
         api.stop_nas_file_server, "nas-stop", "nas1", unit="nfs-server.service"
     ),
+    "stop_server": server_case(api.stop_server, "service-stop"),
     "stop_service": service_case(api.stop_service, "service-stop"),
     "stop_unit": unit_case(api.stop_unit, "service-stop"),
     "sync_maas_images": simple(api.sync_maas_images, "image-sync", "dns1"),
@@ -399,7 +428,9 @@ def check_consents(data: st.DataObject, function: str) -> None:
     assert not refusal or "exclude_units" in refusal or "expired" in refusal
 
 
-WITH_UNITS = [name for name in CASES_BY_FUNCTION if re.search("service|unit", name)]
+WITH_UNITS = [
+    name for name in CASES_BY_FUNCTION if re.search("service|unit|^(restart|stop)_server", name)
+]
 
 
 @pytest.mark.parametrize("function", WITH_UNITS)
