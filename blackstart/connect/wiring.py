@@ -26,6 +26,7 @@ from blackstart.drivers.base import (
 )
 from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
 from blackstart.drivers.dhcp.link import LocalLink
+from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
 from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
@@ -203,6 +204,7 @@ def connect(
             monitors=MonitorReader(whole, runner, rack_secrets),
             offer_listener=offers,
             offer_tester=offer_tester,
+            dhcp_refusals=DhcpRefusalListener,
             rejected_configs=partial(find_rejected_configs, runner),
             cluster_views=views,
             census=census,

@@ -20,6 +20,7 @@ from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
 
 if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
+    from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
     from blackstart.model.faults.deadman import DeadManTimer
     from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
     from blackstart.model.faults.undo import UndoStep
@@ -590,6 +591,8 @@ class SiteDrivers:
     """Starts the longest part of ``facts`` ahead of time; ``None`` if simulated."""
     offer_tester: DhcpOfferTesterProtocol | None = None
     """Tests the settings that DHCP servers offer; ``None`` if simulated."""
+    dhcp_refusals: Callable[[str], DhcpRefusalListener] | None = None
+    """Starts listening for refused leases on an interface; ``None`` if simulated."""
     rejected_configs: Callable[[str, Sequence[str]], Mapping[str, str]] | None = None
     """Tests the configurations of some units on a host, and returns the error of each that fails.
 

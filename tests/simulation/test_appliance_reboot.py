@@ -3,6 +3,7 @@
 import math
 from contextlib import suppress
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 import yaml
@@ -10,6 +11,7 @@ import yaml
 from blackstart import default_invariants, power_cut, reboot, reboot_guest, renew_leases_from
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.dhcp.client import DhcpMessage, DhcpMessageType
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import parse
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
@@ -156,6 +158,14 @@ def test_router_that_stays_down_fails_until_recover_sees_it(tmp_path):
     assert harness.open() == ()
 
 
+def test_recover_closes_the_fault_after_the_router_was_given_a_login(tmp_path):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, None, lambda: harness.world.restart("router", math.inf))
+    run(harness)
+    with_login = harness_of(tmp_path, inventory_of({"ssh": {"user": "root"}}))
+    assert [result.proof.holds for result in with_login.recover()] == [True]
+
+
 def test_interrupted_drill_waits_for_the_pending_reboot(tmp_path):
     harness = harness_of(tmp_path)
     command = ScriptedCommand(harness, None, lambda: harness.world.restart("router"), 50.0)
@@ -256,19 +266,35 @@ def test_only_consenting_clients_renew_after_the_reboot(tmp_path, after_restart)
     assert renew_leases_from(harness.world.inventory, "server") == ()
 
 
-def test_guest_renews_after_the_reboot_of_a_firewall_that_is_a_guest(tmp_path):
+def firewall_guest_inventory():
     def guest(number, fault, **keys):
         identity = {"address": f"10.0.0.{number}", "mac": f"52:54:00:00:00:{number}"}
         return {"node": "server", **identity, "may_break": {fault: CONSENT}, **keys}
 
-    inventory = inventory_of(
+    return inventory_of(
         client={"role": "hypervisor", "api": "libvirt"},
         guests={"firewall": guest(20, "guest-reboot"), "web": guest(21, "lease-renewal", ssh=True)},
-        dhcp={"lan": {"address": "10.0.0.20", "interface": "eth0"}},
+        dhcp={"lan": {"address": "10.0.0.20", "interface": "eth0", "budget": "30s"}},
     )
-    harness = harness_of(tmp_path, inventory)
-    assert run(harness, reboot_guest("firewall")) == "pass"
-    assert "renewed afterwards: web (address kept)" in output(harness)
+
+
+@pytest.mark.parametrize(
+    ("refusal", "verdict", "text"),
+    [
+        (None, "pass", "renewed afterwards: web (address kept)"),
+        ("address not available", "fail", "refused to renew 10.0.0.21 for web (address not avail"),
+        ("lease not found", "unproven", "web got no new DHCP lease"),
+    ],
+)
+def test_renewal_after_the_reboot_of_a_firewall_guest(tmp_path, refusal, verdict, text):
+    harness = harness_of(tmp_path, firewall_guest_inventory(), no_lease=["web"] if refusal else [])
+    refusals = [DhcpMessage(DhcpMessageType.NAK, 1, "52:54:00:00:00:99")]
+    if refusal:  # the client does not hear it, and keeps its old lease
+        refusals.append(DhcpMessage(DhcpMessageType.NAK, 2, "52:54:00:00:00:21", text=refusal))
+    listener = SimpleNamespace(read=lambda: refusals, close=lambda: None)
+    harness.given = replace(harness.given, dhcp_refusals=lambda interface: listener)
+    assert run(harness, reboot_guest("firewall")) == verdict
+    assert text in output(harness)
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,8 @@ class ApplianceRebootFault:
             manual_undo_commands=(rescue,),
             needs_out_of_band=self._cuts_power,
             nodes_down=(target,),
+            # ``RebootFault`` reverts this plan if the node has got a login since.
+            parameters={"boot_budget_s": node.boot_budget},
             state_before={"boot_id": boot_id, "planned_wall": site.clock.wall()},
         )
         plan = with_address_baselines(site, plan)

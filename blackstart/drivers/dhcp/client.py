@@ -66,6 +66,7 @@ class DhcpOption(IntEnum):
     MESSAGE_TYPE = 53
     SERVER_IDENTIFIER = 54
     PARAMETER_REQUEST_LIST = 55
+    MESSAGE = 56
     CLIENT_IDENTIFIER = 61
     END = 255
 
@@ -79,7 +80,7 @@ class DhcpMessage:
     """The fields of a DHCP message that this client uses.
 
     ``given`` is ``yiaddr`` and ``held`` is ``ciaddr``. ``secs`` is how long the client has been
-    trying (0 to 65535 seconds); a server's reply does not set it.
+    trying (0 to 65535 seconds); a server's reply does not set it. ``text`` explains a refusal.
     """
 
     kind: DhcpMessageType
@@ -92,6 +93,7 @@ class DhcpMessage:
     lease_s: int | None = None
     secs: int = 0
     options: DhcpOfferOptions = field(default_factory=DhcpOfferOptions)
+    text: str = ""
 
 
 def encode(message: DhcpMessage) -> bytes:
@@ -149,6 +151,7 @@ def decode(data: bytes) -> DhcpMessage:
         server=_address_option(options, DhcpOption.SERVER_IDENTIFIER),
         lease_s=int.from_bytes(lease, "big") if lease is not None else None,
         options=parse_network_options(options),
+        text=options.get(DhcpOption.MESSAGE, b"").decode(errors="replace").rstrip("\0"),
     )
 
 

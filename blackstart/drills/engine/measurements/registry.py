@@ -13,6 +13,7 @@ from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
+from blackstart.drills.engine.measurements.reservations import RefusedRenewalObserver
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.measurements.share_clients import ShareClientCoverage
@@ -30,6 +31,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         ShareClientCoverage(drill),
         DhcpServerReporter(drill),
         DhcpLeaseObserver(drill),
+        RefusedRenewalObserver(drill),
         service_outages,
         DrillMonitoringReader(drill, service_outages),
         DrillTestSuiteRunner(drill),
