@@ -65,6 +65,7 @@ from blackstart.observe.collect.site import SiteFactsCollector
 from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.collect.undeclared import UndeclaredFactsSource
 from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
+from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import longer_timeouts, paced
@@ -201,6 +202,7 @@ def connect(
                 cluster_views=views,
             ),
             guest_readers=guest_readers(inventory, runner, is_brief=is_brief, cluster_views=views),
+            kubernetes_reader=cluster_reader(inventory, runner, k3s) if k3s else None,
             monitors=MonitorReader(whole, runner, rack_secrets),
             offer_listener=offers,
             offer_tester=offer_tester,

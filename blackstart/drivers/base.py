@@ -587,6 +587,8 @@ class SiteDrivers:
     """A ``HostStateReader`` for each host that drills compare; ``None`` if simulated."""
     guest_readers: Mapping[str, Any] | None = None
     """The same for guests without an ssh login, which are compared only if they can be entered."""
+    kubernetes_reader: Any = None
+    """A ``ClusterStateReader`` for the cluster in ``k3s:``; ``None`` also if simulated."""
     offer_listener: EarlyDhcpScannerProtocol | None = None
     """Starts the longest part of ``facts`` ahead of time; ``None`` if simulated."""
     offer_tester: DhcpOfferTesterProtocol | None = None

@@ -9,10 +9,11 @@ from __future__ import annotations
 import ssl
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import TypeVar
+from urllib.parse import urlencode
 
 from pydantic import BaseModel, Field, ValidationError
 
@@ -37,6 +38,8 @@ CONNECT_S = paced(5.0)
 """The timeout for a connection, including the TLS handshake."""
 READ_S = paced(5.0)
 CALL_S = paced(10.0)
+LIST_S = paced(20.0)
+"""The timeout for one page of any objects. A page of pods can have several megabytes."""
 RETRY_PAUSES_S = (paced(0.5), paced(1.0), paced(1.5))
 """The pauses between attempts after an error that may be temporary."""
 _CLIENT_ERRORS, _SERVER_ERRORS = range(400, 500), range(500, 600)
@@ -133,6 +136,22 @@ class K3sClient:
         newest = max(matches, key=lambda node: node.metadata.created)
         return (newest.status.node_info.boot_id or None) if newest.status else None
 
+    def get(self, path: str, query: Mapping[str, object]) -> str:
+        """Return the body of any resource; nothing if the cluster does not have it.
+
+        Raises ``PermissionError`` at once if the account may not read it, and otherwise the same
+        errors as ``nodes``.
+        """
+        answer = self._get_from_any_server(
+            f"{path}?{urlencode(query)}",
+            lambda response: response,
+            accepted=(HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND),
+            read_s=LIST_S,
+        )
+        if answer.status == HTTPStatus.FORBIDDEN:
+            raise PermissionError(_error_message(answer))
+        return answer.text if answer.status == HTTPStatus.OK else ""
+
     def failing(self, server: str) -> tuple[str, ...]:
         """Return the ``/readyz`` checks that a server fails; the result is empty if it is ready.
 
@@ -141,7 +160,7 @@ class K3sClient:
         for _ in _attempts_until(time.monotonic() + CALL_S):
             try:
                 return self._get_from_server(
-                    server, "/readyz", _parse_failed_checks, parse_5xx=True
+                    server, "/readyz", _parse_failed_checks, accepted=_SERVER_ERRORS
                 )
             except _RetryableHttpError as refusal:
                 error = refusal.error
@@ -152,7 +171,14 @@ class K3sClient:
         for api in self._apis.values():
             api.close()
 
-    def _get_from_any_server(self, path: str, read: Callable[[HttpResponse], T]) -> T:
+    def _get_from_any_server(
+        self,
+        path: str,
+        read: Callable[[HttpResponse], T],
+        *,
+        accepted: Container[int] = (),
+        read_s: float | None = None,
+    ) -> T:
         """Request a path from each server in turn, until one responds.
 
         That server is tried first in later calls. Servers that answer with a temporary error are
@@ -168,7 +194,9 @@ class K3sClient:
                 if time.monotonic() >= deadline:
                     break
                 try:
-                    answer = self._get_from_server(server, path, read)
+                    answer = self._get_from_server(
+                        server, path, read, accepted=accepted, read_s=read_s
+                    )
                 except _RetryableHttpError as refusal:
                     failures[server] = refusal.error
                     refusing.append(server)
@@ -190,22 +218,27 @@ class K3sClient:
         raise lost
 
     def _get_from_server(
-        self, server: str, path: str, read: Callable[[HttpResponse], T], *, parse_5xx: bool = False
+        self,
+        server: str,
+        path: str,
+        read: Callable[[HttpResponse], T],
+        *,
+        accepted: Container[int] = (),
+        read_s: float | None = None,
     ) -> T:
-        """Send one request and parse the response; with ``parse_5xx``, also a server error.
+        """Send one request and parse the response; also that of an ``accepted`` error status.
 
         Raises ``_RetryableHttpError`` or ``DriverError``.
         """
-        bounds = HttpTimeouts(CONNECT_S, READ_S, CONNECT_S + READ_S)
+        read_s = read_s or READ_S
+        bounds = HttpTimeouts(CONNECT_S, read_s, CONNECT_S + read_s)
         try:
             answer = self._apis[server].request("GET", path, bounds)
+            if answer.status == HTTPStatus.OK or answer.status in accepted:
+                return read(answer)
             if answer.status in _MAY_BE_TEMPORARY:
                 raise _RetryableHttpError(self._http_error(server, answer))
-            if answer.status != HTTPStatus.OK and not (
-                parse_5xx and answer.status in _SERVER_ERRORS
-            ):
-                raise self._http_error(server, answer)
-            return read(answer)
+            raise self._http_error(server, answer)
         except (Unreachable, TimedOut) as error:
             reason = str(error).removeprefix(f"{server}: ")
             doctor = blackstart_command("doctor")

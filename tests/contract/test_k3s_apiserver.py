@@ -16,10 +16,13 @@ from blackstart.drivers.k3s import K3sClient
 from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import Rejected, TimedOut, Unreachable
+from blackstart.loader.inventory import parse
 from blackstart.observe.collect.k3s import collect_k3s
+from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority
+from tests.support.states.comparison_context import SITE
 from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, START_S, control_plane
 from tests.support.vendors.k3s_cluster import await_that
 from tests.support.vendors.k3s_schemas import (
@@ -31,6 +34,7 @@ from tests.support.vendors.k3s_schemas import (
 )
 
 MANUAL = ROOT / "docs/how-to/k3s.md"
+COREDNS = "/api/v1/namespaces/kube-system/configmaps/coredns"
 TIMES = dict.fromkeys(("lastHeartbeatTime", "lastTransitionTime"), "2026-01-01T00:00:00Z")
 pytestmark = pytest.mark.timeout(600)
 
@@ -75,6 +79,8 @@ def plane(tmp_path_factory):
 def token(plane):
     """The token that the manual's commands create."""
     text = MANUAL.read_text().replace("\\\n", "")
+    (role,) = re.findall(r"```yaml\n(apiVersion: rbac.*?)```", text, re.DOTALL)
+    (plane.directory / "blackstart-role.yaml").write_text(role)
     commands = re.findall(r"^    kubectl (.*)", text, re.MULTILINE)
     return [plane.kubectl(*shlex.split(it)) for it in commands][-1]
 
@@ -106,7 +112,20 @@ def test_the_manuals_account_can_read_all_facts(plane, token):
     assert server.carried.value == ("127.0.0.1",)
 
 
-@pytest.mark.parametrize("path", ["/api/v1/pods", "/api/v1/secrets", "/metrics"])
+def test_the_manuals_account_can_read_what_a_drill_compares(plane, token):
+    inventory = parse(SITE, "site")
+    with plane.api(token) as api:
+        state = cluster_reader(inventory, None, api).read()
+    assert state.kubernetes.value.nodes.keys() == {"k3s1", "k3s2", "k3s3"}
+    for path in (COREDNS, "/apis/gateway.networking.k8s.io/v1/gateways"):
+        assert get(plane, path, token).status_code == 404
+    assert get(plane, "/api/v1/events", token).status_code == 200
+
+
+@pytest.mark.parametrize(
+    "path",
+    ["/api/v1/secrets", "/api/v1/configmaps", "/api/v1/namespaces/a/pods/b/log", "/metrics"],
+)
 def test_the_manuals_account_can_read_nothing_else(plane, token, path):
     assert get(plane, path, token).status_code == 403
 

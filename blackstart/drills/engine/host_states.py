@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from typing import TypeVar
 from urllib.parse import quote
 
+from blackstart.drills.engine.cluster_baseline import read_cluster_baseline
 from blackstart.drills.engine.early_losses import EarlyLossFinder
 from blackstart.drills.engine.fault_windows import FaultPlanWithTimestamps, clock_offset
 from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillFactsCache, RecoveredHost
@@ -33,11 +34,11 @@ from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.cluster import Cluster
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
-from blackstart.observe.hoststate.kubernetes.views import describe_unread_pods
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
@@ -84,10 +85,18 @@ class DrillHostStates:
 
     def read_baselines(self, previous: PreviousDrillFactsCache | None = None) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
-        if not self._readers:
-            return
+        if self._readers:
+            self._read_host_baselines(previous or PreviousDrillFactsCache())
+        began = self.site.clock.monotonic()
+        if record := read_cluster_baseline(self.site, self.baselines):
+            self._records[KUBERNETES] = record
+            self._offsets[KUBERNETES] = self.site.clock.wall() - self.site.clock.monotonic()
+            self.timer.read_s[KUBERNETES] = self.site.clock.monotonic() - began
+        self._save()
+
+    def _read_host_baselines(self, previous: PreviousDrillFactsCache) -> None:
         self.log.waiting("reading what each host runs, answers and keeps")
-        steady, continued = self._reuse_last_reads(previous or PreviousDrillFactsCache())
+        steady, continued = self._reuse_last_reads(previous)
         known, began = continued | steady, self.site.clock.monotonic()
         first = known | self._each(
             {name: reader.read for name, reader in self._readers.items() if name not in known}
@@ -105,8 +114,6 @@ class DrillHostStates:
         states = {name: state for name, state in second.items() if isinstance(state, HostState)}
         if self.site.cluster_views is not None:
             states = survey_clusters(self.site.cluster_views, states).states
-        for text in describe_unread_pods(self.site.inventory, states):
-            self.log.notice(text)
         peers = site_peers(self.site.inventory, states)
         for name in self._readers:
             state = states.get(name) or second.get(name, first[name])
@@ -121,7 +128,6 @@ class DrillHostStates:
                 self._records[name] = HostStatesAroundFault(
                     None, error=str(state), is_optional=is_optional
                 )
-        self._save()
 
     def _reuse_last_reads(
         self, previous: PreviousDrillFactsCache
@@ -245,13 +251,16 @@ class DrillHostStates:
         inventory, clock = self.site.inventory, self.site.clock
         today = datetime.fromtimestamp(clock.wall(), UTC).date()
 
+        readers = {**self._readers, KUBERNETES: self.site.kubernetes_reader}
+        deadlines = {**deadlines, KUBERNETES: max(deadlines.values(), default=0.0)}
+
         def compare(name: str, before: HostState, after: HostState) -> RecoveryAssessment:
             rules = self._records[name].rules(inventory, name)
             return assess(name, before, after, rules, tolerate=inventory.tolerate, today=today)
 
         return {
             name: HostRecoveryWaiter(
-                self._readers[name],
+                readers[name],
                 record.before,
                 partial(compare, name, record.before),
                 RecoveryWaitPolicy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),

@@ -12,6 +12,7 @@ from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, RecoveryItemResult, assess
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
@@ -41,7 +42,7 @@ class HostStatesAroundFault:
         error: Why the state that is ``None`` could not be read.
         logs: The log of each unit or container that has lost something.
         lockout_risks: The saved settings that could explain a lost login.
-        is_optional: Whether it is a guest without a login, which need not be readable.
+        is_optional: Whether it is a guest or a cluster without a login, which need not be readable.
         peers: The names of the site's services by ``ADDRESS:PORT``.
         races: The boot race behind each loss that has one, by key.
         fault: The drill's fault, on this host's clock.
@@ -160,7 +161,8 @@ def judge_unreadable(
     """Judge a host that could not be read before the fault, or after it."""
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
     if record.before is None and record.is_optional:
-        return [], HostStateDiff(host=host, uncompared=(f"the inside of the guest: {error}",))
+        item = "its pods, Ingresses and DNS" if host == KUBERNETES else "the inside of the guest"
+        return [], HostStateDiff(host=host, uncompared=(f"{item}: {error}",))
     if record.before is None:
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:

@@ -27,6 +27,7 @@ from blackstart.model.results.questions import (
 )
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.text import join_first
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.model import HostState
@@ -53,6 +54,8 @@ class HostComparisonResult:
 
 def hosts_in_row(invariant: Invariant, hosts: Iterable[str]) -> list[str]:
     """Return the hosts whose compared items an invariant judges; none if it has no row."""
+    if not isinstance(invariant, ContainersRunInvariant):
+        hosts = (host for host in hosts if host != KUBERNETES)
     if isinstance(invariant, GuestsBootInvariant):
         return [host for host in hosts if invariant.node in (None, host)]
     has_row = isinstance(

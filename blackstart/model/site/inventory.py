@@ -145,7 +145,7 @@ class VirtualAddress(InventorySection):
 
 
 class K3s(InventorySection):
-    """A k3s cluster whose nodes must be ready again after a drill.
+    """A Kubernetes cluster, such as k3s or Talos, whose nodes must be ready again after a drill.
 
     Give either ``token`` and ``ca``, or ``kubeconfig``.
     """
@@ -153,7 +153,7 @@ class K3s(InventorySection):
     servers: Annotated[tuple[Server, ...], AfterValidator(_require_one_server)]
     """The servers, each as the name of a guest or node (with port 6443) or as ``ADDRESS:PORT``."""
     token: Reference | None = None
-    """A reference to a bearer token that may list nodes."""
+    """A reference to a bearer token that may list nodes, and optionally workloads."""
     ca: FileReference | None = None
     """A reference to a copy of the cluster's CA certificate,
     ``/var/lib/rancher/k3s/server/tls/server-ca.crt``."""

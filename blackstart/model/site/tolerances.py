@@ -16,6 +16,7 @@ from blackstart.model.site.document import (
     section,
     text,
 )
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 
 _NOT_COMPARED = {"taken_at", "leases", "ipv6_records"}
 
@@ -74,7 +75,8 @@ def _check_tolerated_paths(document: Document) -> Iterator[InventoryProblem]:
 
 def _declared_names(document: Document, part: str) -> Document:
     names = section(document, *_NAMED_IN[part])
-    return {**names, **section(document, "guests")} if part == "hosts" else names
+    cluster = {KUBERNETES: None} if "k3s" in document else {}
+    return {**names, **section(document, "guests"), **cluster} if part == "hosts" else names
 
 
 def _may_match_a_name(below: str, names: Document) -> bool:

@@ -4,6 +4,12 @@ from __future__ import annotations
 
 from blackstart.model.values.observed import Observed, Record
 
+KUBERNETES = "Kubernetes"
+"""The name under which a cluster that is read through its API is compared, like a host.
+
+No machine can have this name, because their names are in lower case.
+"""
+
 
 class K3sNode(Record):
     """A Kubernetes node, as the control plane reports it.

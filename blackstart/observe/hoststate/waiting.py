@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from blackstart.errors import DriverError
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
@@ -34,7 +35,9 @@ AGE_RESOLUTION_S = 1.0
 
 
 def boot_budget_s(inventory: Inventory, host: str) -> float:
-    """Return the time within which a node or guest must be back."""
+    """Return the time within which a node or guest must be back; for a cluster, the longest."""
+    if host == KUBERNETES:
+        return max(boot_budget_s(inventory, name) for name in (*inventory.nodes, *inventory.guests))
     node = inventory.nodes.get(host)
     return node.boot_budget if node else inventory.guests[host].budget
 

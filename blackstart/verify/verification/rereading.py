@@ -13,6 +13,7 @@ from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, subjects_of
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import (
@@ -52,9 +53,10 @@ def read_items(
     site: SiteDrivers, drills: Path, findings: Sequence[TrackedFinding]
 ) -> dict[str, DrillRegressionStatus]:
     """Return the present state of each finding's item by ID, without those that cannot be read."""
-    if not findings or not site.state_readers:
+    cluster = {KUBERNETES: site.kubernetes_reader} if site.kubernetes_reader else {}
+    if not findings or not (site.state_readers or cluster):
         return {}
-    readers = {**site.state_readers, **(site.guest_readers or {})}
+    readers = {**(site.state_readers or {}), **(site.guest_readers or {}), **cluster}
     by_host: dict[str, list[TrackedFinding]] = {}
     of_monitors = [finding for finding in findings if finding.claim == MONITORS_AGREE]
     for finding in (finding for finding in findings if finding not in of_monitors):

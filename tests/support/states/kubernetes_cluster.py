@@ -145,7 +145,7 @@ class Cluster:
             ),
             patch.object(main.os, "geteuid", int),
         ):
-            reader = main._KubernetesClusterReader(
+            reader = main.KubernetesClusterReader(
                 api.KubernetesApiConnection(), distribution, is_server=is_server
             )
             return json.loads(json.dumps(reader.read(with_risks=risks)))

@@ -217,6 +217,7 @@ class Home:
             cluster_views=None,
             monitors=None,
             guest_readers={},
+            kubernetes_reader=None,
             state_readers={name: HostStateReader(None, name) for name in ("nas", *self.neighbours)},
             greetings={name: partial(self.read_boot, None, name) for name in inventory.nodes},
             probes=lambda: ProbeRunner(probes_for(inventory, Path, None), clock, 1.0),

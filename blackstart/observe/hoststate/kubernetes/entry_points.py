@@ -302,7 +302,8 @@ class _PodEndpointFinder:
         )
         if port.node_port:
             holders = (own.pod.node for own in backends if own.pod.is_ready)
-            nodes = [*holders] if service.is_node_local else [self.cluster.node]
+            is_any_node = self.cluster.node and not service.is_node_local
+            nodes = [self.cluster.node] if is_any_node else [*holders]
             yield replace(
                 outer,
                 name=f"the NodePort of {title}",

@@ -135,6 +135,7 @@ class KubernetesNodeState(Record):
     is_ready: bool
     is_cordoned: bool = False
     addresses: tuple[str, ...] = ()
+    boot_id: str = Field(default="", exclude=True, repr=False)
     detail: str = Field(default="", exclude=True, repr=False)
 
 
@@ -156,6 +157,8 @@ class K3sManifestDrift(Record):
 
 class KubernetesState(Record):
     """A cluster. A server sees all of it, and an agent only its own ``node`` and that node's pods.
+
+    A cluster that is read from this computer has no ``node``, and all its pods count as local.
 
     Attributes:
         id: Changes if the cluster's datastore is replaced.
@@ -194,9 +197,8 @@ class KubernetesState(Record):
 
     def local_pods(self) -> Iterator[tuple[str, Pod]]:
         """Yield those of ``pods`` that are on this node, and have not ended."""
-        return (
-            (key, pod) for key, pod in self.pods() if pod.node == self.node and not pod.has_ended
-        )
+        running = ((key, pod) for key, pod in self.pods() if not pod.has_ended)
+        return ((key, pod) for key, pod in running if self.node in ("", pod.node))
 
     def on_server(self, fix: Fix) -> Fix:
         """Return a kubectl command with where to run it. An agent has no credentials for it."""

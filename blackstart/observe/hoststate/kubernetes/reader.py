@@ -31,7 +31,7 @@ PROBE = "blackstart.observe.hoststate.kubernetes.probe"
 API_S = paced(20.0)
 DELETED = "it does not exist any more"
 """The error of a request to an entry point whose object is gone."""
-_SOURCE = "the Kubernetes API"
+SOURCE = "the Kubernetes API"
 Json = dict[str, Any]
 
 
@@ -76,7 +76,7 @@ class KubernetesReader:
         # Clients need no API server, so the published addresses still get their requests.
         entries = [_repeat(question) for question in earlier or () if question.is_published]
         return KubernetesReadResult(
-            {"workloads": report.as_part(_SOURCE)}, {"entry_points": entries}
+            {"workloads": report.as_part(SOURCE)}, {"entry_points": entries}
         )
 
 
@@ -97,15 +97,15 @@ def describe_node(
     else:
         requests = []
         for question in (question for question in earlier if question.is_entry_point):
-            followed = _follow(question, entries.get(question.endpoint), cluster)
+            followed = follow_question(question, entries.get(question.endpoint), cluster)
             if isinstance(followed, ServiceProbeReply):
                 unsent[question.id] = ServiceProbeExchange(question=question, answer=followed)
             else:
                 update = {"exposed_on": _lan_of(followed.address, state)}
                 requests.append(_repeat(followed.model_copy(update=update)))
     parts = {
-        "kubernetes": Observed[KubernetesState](source=_SOURCE, value=cluster),
-        "workloads": Observed(source=_SOURCE, value=cluster.counts),
+        "kubernetes": Observed[KubernetesState](source=SOURCE, value=cluster),
+        "workloads": Observed(source=SOURCE, value=cluster.counts),
     }
     request: Json = {"pods": _containers(cluster, network), "entry_points": requests}
     if earlier is None:
@@ -137,7 +137,7 @@ def _repeat(question: ServiceProbeRequest) -> Json:
     return {**place, "target": "", "shared": {}, "questions": [question.model_dump()]}
 
 
-def _follow(
+def follow_question(
     question: ServiceProbeRequest, entry: PodNetworkEndpoint | None, cluster: KubernetesState
 ) -> ServiceProbeRequest | ServiceProbeReply:
     """Return an earlier question with its present address, or the answer if it has none."""

@@ -30,13 +30,24 @@ def clusters_in(*states: HostState) -> list[KubernetesState]:
     return [view for view in views if view is not None]
 
 
+def has_workloads(states: Mapping[str, HostState]) -> bool:
+    """Return whether any of these hosts, or one of their guests, has listed pods."""
+    return any(own.workloads.value for state in states.values() for own in with_guests(state))
+
+
+def is_read_on_server(addresses: Collection[str], states: Mapping[str, HostState]) -> bool:
+    """Return whether a server has shown the whole cluster that has a node at one of these."""
+    views = (view for view in clusters_in(*states.values()) if view.is_server)
+    nodes = (node for view in views for node in view.nodes.values())
+    return any(address in addresses for node in nodes for address in node.addresses)
+
+
 def describe_unread_pods(inventory: Inventory, states: Mapping[str, HostState]) -> Iterator[str]:
     """Yield a line if the inventory declares k3s, and only its API was read."""
-    has_counts = any(own.workloads.value for state in states.values() for own in with_guests(state))
-    if inventory.k3s is not None and states and not has_counts:
+    if inventory.k3s is not None and states and not has_workloads(states):
         yield (
-            "k3s: only its nodes are compared; its pods, Ingresses and volumes need a login as "
-            "root on a server, or on that server's hypervisor"
+            "k3s: only its nodes are compared; its pods and Ingresses need a drill, or a login as "
+            "root on a server or on that server's hypervisor"
         )
 
 

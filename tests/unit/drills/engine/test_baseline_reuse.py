@@ -52,6 +52,7 @@ def site_of(host, **drivers):
         clock=host,
         state_readers={"box": host},
         guest_readers={},
+        kubernetes_reader=None,
         cluster_views=None,
         **drivers,
     )

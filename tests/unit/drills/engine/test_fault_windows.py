@@ -43,7 +43,12 @@ class FailingHost(Host):
 
 def failures(reversibility, clock_step_s=0, **fields):
     host, inventory = FailingHost([200]), parse(SITE, "site")
-    readers = {"state_readers": {"box": host}, "guest_readers": {}, "cluster_views": None}
+    readers = {
+        "state_readers": {"box": host},
+        "guest_readers": {},
+        "kubernetes_reader": None,
+        "cluster_views": None,
+    }
     site = SimpleNamespace(inventory=inventory, clock=host, **readers)
     states = DrillHostStates(site, log_without_files())
     states.read_baselines()

@@ -37,6 +37,7 @@ def test_http_error_after_a_fault_fails_only_if_it_persists_until_the_recovery_d
         clock=host,
         state_readers={"box": host},
         guest_readers={},
+        kubernetes_reader=None,
         cluster_views=None,
     )
     states = DrillHostStates(site, log_without_files())
@@ -60,6 +61,7 @@ def test_drill_that_ends_early_reports_a_damaged_file_system_and_nothing_else(li
         clock=host,
         state_readers={"box": host},
         guest_readers={},
+        kubernetes_reader=None,
         cluster_views=None,
     )
     reported = []

@@ -43,7 +43,7 @@ def test_host_state_is_polled_to_time_service_recovery_only_if_the_baseline_read
     baseline_s, early_reads, bounds
 ):
     box = WarmingHost(baseline_s)
-    readers = {"state_readers": {"box": box}, "guest_readers": {}}
+    readers = {"state_readers": {"box": box}, "guest_readers": {}, "kubernetes_reader": None}
     site = SimpleNamespace(
         inventory=parse(SITE, "s"), clock=box, twin=False, poll_s=1, cluster_views=None, **readers
     )
@@ -82,7 +82,7 @@ class RestartedHost(WarmingHost):
 @pytest.mark.parametrize("fails_in_last_second", [False, True])
 def test_healthy_early_read_postpones_the_deciding_one_to_the_end_of_the_hold(fails_in_last_second):
     box, inventory = RestartedHost(1), parse(SITE, "s")
-    readers = {"state_readers": {"box": box}, "guest_readers": {}}
+    readers = {"state_readers": {"box": box}, "guest_readers": {}, "kubernetes_reader": None}
     site = SimpleNamespace(
         inventory=inventory, clock=box, twin=False, cluster_views=None, **readers
     )

@@ -88,6 +88,7 @@ class Host:
         self.runner = self.clock = self
         self.inventory, self.latest_baseline = INVENTORY, BEFORE
         self.state_readers, self.guest_readers = {"nas": self}, {}
+        self.kubernetes_reader = None
         self.cluster_views = None
 
     def state_at(self, seconds):

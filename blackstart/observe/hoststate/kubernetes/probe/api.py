@@ -8,6 +8,7 @@ import json
 import os
 import re
 import ssl
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -101,8 +102,40 @@ class Kubeconfig:
         return der[start : start + der[start - 1]].decode()[12:] if start > 0 else ""
 
 
-class KubernetesApiConnection:
-    """One connection to the API server. All methods raise ``OSError``."""
+class KubernetesApi(ABC):
+    """Read access to the API, over any transport. All methods raise ``OSError``."""
+
+    @abstractmethod
+    def text(self, path: str, accept: str = "*/*", **query: object) -> str:
+        """Return the body of a response; nothing if the server has no such path."""
+
+    def get(self, path: str) -> Json:
+        """Return one object, or an empty one if it does not exist."""
+        document: Json = json.loads(self.text(path, "application/json") or "{}")
+        return document
+
+    def items(self, path: str, **query: object) -> list[Json]:
+        """Return all objects of a kind; none if the cluster does not have that kind."""
+        pages = self._pages(path, "application/json", query)
+        return [item for page in pages for item in page.get("items") or ()]
+
+    def names(self, path: str, **query: object) -> set[str]:
+        """Return the names of objects, from a table that has neither data nor annotations."""
+        pages = self._pages(path, _NAMES_ONLY, {**query, "includeObject": "None"})
+        return {row["cells"][0] for page in pages for row in page.get("rows") or ()}
+
+    def _pages(self, path: str, accept: str, query: Json) -> Iterator[Json]:
+        query = {**query, "limit": PAGE_SIZE}
+        while text := self.text(path, accept, **query):
+            page = json.loads(text)
+            yield page
+            query["continue"] = page["metadata"].get("continue")
+            if not query["continue"]:
+                return
+
+
+class KubernetesApiConnection(KubernetesApi):
+    """One connection from a node to the API server."""
 
     def __init__(self, config: Kubeconfig, timeout_s: float) -> None:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -139,27 +172,3 @@ class KubernetesApiConnection:
             message = json.loads(body)["message"]
         kind = KubernetesAuthError if response.status in (401, 403) else OSError
         raise kind(f"the API server answered {response.status}: {message}")
-
-    def get(self, path: str) -> Json:
-        """Return one object, or an empty one if it does not exist."""
-        document: Json = json.loads(self.text(path, "application/json") or "{}")
-        return document
-
-    def items(self, path: str, **query: object) -> list[Json]:
-        """Return all objects of a kind; none if the cluster does not have that kind."""
-        pages = self._pages(path, "application/json", query)
-        return [item for page in pages for item in page.get("items") or ()]
-
-    def names(self, path: str, **query: object) -> set[str]:
-        """Return the names of objects, from a table that has neither data nor annotations."""
-        pages = self._pages(path, _NAMES_ONLY, {**query, "includeObject": "None"})
-        return {row["cells"][0] for page in pages for row in page.get("rows") or ()}
-
-    def _pages(self, path: str, accept: str, query: Json) -> Iterator[Json]:
-        query = {**query, "limit": PAGE_SIZE}
-        while text := self.text(path, accept, **query):
-            page = json.loads(text)
-            yield page
-            query["continue"] = page["metadata"].get("continue")
-            if not query["continue"]:
-                return

@@ -12,12 +12,14 @@ from blackstart.observe.hoststate.kubernetes.probe.api import (
     DISTRIBUTIONS,
     Json,
     Kubeconfig,
+    KubernetesApi,
     KubernetesApiConnection,
     KubernetesAuthError,
     KubernetesDistribution,
 )
 from blackstart.observe.hoststate.kubernetes.probe.manifests import find_edits
 from blackstart.observe.hoststate.kubernetes.probe.node import (
+    KubernetesNodeProcesses,
     host_names,
     last_log_lines,
     read_processes,
@@ -66,7 +68,7 @@ def read(request: Json) -> Json:
     for path in paths:
         try:
             with closing(KubernetesApiConnection(Kubeconfig(path), request["timeout_s"])) as api:
-                return _KubernetesClusterReader(
+                return KubernetesClusterReader(
                     api, distribution, is_server=path == distribution.admin
                 ).read(with_risks=request["risks"])
         except PermissionError:
@@ -81,17 +83,23 @@ def read(request: Json) -> Json:
     return {"failed": errors[0]}
 
 
-class _KubernetesClusterReader:
-    """Reads the whole cluster as an administrator, or one node's pods as its kubelet."""
+class KubernetesClusterReader:
+    """Reads the whole cluster as an administrator, or one node's pods as its kubelet.
+
+    Unless it runs ``on_node``, it reads nothing but the API, and its ``node`` is empty.
+    """
 
     def __init__(
-        self, api: KubernetesApiConnection, distribution: KubernetesDistribution, *, is_server: bool
+        self,
+        api: KubernetesApi,
+        distribution: KubernetesDistribution,
+        *,
+        is_server: bool,
+        on_node: bool = True,
     ) -> None:
         self.api, self.distribution, self.is_server = api, distribution, is_server
-        self.processes = read_processes()
-        self.node = host_names()[0]
-        with suppress(OSError):
-            self.node = Kubeconfig(distribution.kubelet).node_name or self.node
+        self.processes = read_processes() if on_node else KubernetesNodeProcesses(set(), [])
+        self.node = _own_node_name(distribution) if on_node else ""
         self.nodes = self._read_nodes()
         scope = {} if self.is_server else {"fieldSelector": f"spec.nodeName={self.node}"}
         listed = self.api.items("/api/v1/pods", **scope)
@@ -124,8 +132,8 @@ class _KubernetesClusterReader:
             "unit": self.processes.unit,
             "is_server": self.is_server,
             "node": self.node,
-            "host_names": [] if self._is_name_fixed() else host_names(),
-            "tunnels": tunnels(),
+            "host_names": host_names() if self.node and not self._is_name_fixed() else [],
+            "tunnels": tunnels() if self.node else [],
             "nodes": {name: _describe_node(node) for name, node in self.nodes.items()},
         }
         if with_risks:
@@ -209,7 +217,10 @@ class _KubernetesClusterReader:
     def _latest_warnings(self) -> dict[str, str]:
         """Return the latest warning about each object, by uid."""
         messages = {}
-        events = self._server_items("/api/v1/events", fieldSelector="type=Warning")
+        try:
+            events = self._server_items("/api/v1/events", fieldSelector="type=Warning")
+        except KubernetesAuthError:  # they only explain a loss
+            return {}
         for event in sorted(events, key=_event_time):
             is_recent = (seconds_since(_event_time(event)) or 0) < RECENT_EVENT_S
             if is_recent and not _NOISE.search(f"{event.get('reason')}: {event.get('message')}"):
@@ -272,6 +283,12 @@ class _KubernetesClusterReader:
         return [*find_edits(editable, self.processes.started_at)]
 
 
+def _own_node_name(distribution: KubernetesDistribution) -> str:
+    with suppress(OSError):
+        return Kubeconfig(distribution.kubelet).node_name or host_names()[0]
+    return host_names()[0]
+
+
 def _is_cluster_dns(service: Json) -> bool:
     return bool(service["metadata"]["namespace"] == "kube-system") and any(
         port["port"] == 53 for port in service["spec"].get("ports", ())
@@ -291,6 +308,7 @@ def _describe_node(node: Json) -> Json:
     ready, addresses = condition(node, "Ready"), node.get("status", {}).get("addresses", ())
     return {
         "is_ready": ready.get("status") == "True",
+        "boot_id": node.get("status", {}).get("nodeInfo", {}).get("bootID", ""),
         "is_cordoned": node["spec"].get("unschedulable", False),
         "addresses": [entry["address"] for entry in addresses if entry["type"] == "InternalIP"],
         "detail": "" if ready.get("status") == "True" else ready.get("message", ""),

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from blackstart.observe.hoststate.kubernetes.probe.api import (
     Json,
-    KubernetesApiConnection,
+    KubernetesApi,
     KubernetesAuthError,
 )
 from blackstart.observe.hoststate.kubernetes.probe.node import is_missing
@@ -29,9 +29,7 @@ class PodReferenceReader:
     An administrator lists each kind. A kubelet may only request its own pods' objects by name.
     """
 
-    def __init__(
-        self, api: KubernetesApiConnection, pods: Sequence[Json], *, is_server: bool
-    ) -> None:
+    def __init__(self, api: KubernetesApi, pods: Sequence[Json], *, is_server: bool) -> None:
         self.by_kind: dict[str, dict[str, Json]] = {kind: {} for kind in (*_RESOURCES, "Secret")}
         self.volumes: dict[str, Json] = {}
         self._forbidden_kinds: set[str] = set()
@@ -47,7 +45,7 @@ class PodReferenceReader:
             if kind not in self._forbidden_kinds:
                 self._get_one(api, kind, namespace, name)
 
-    def _list_all(self, api: KubernetesApiConnection, secret_namespaces: set[str]) -> None:
+    def _list_all(self, api: KubernetesApi, secret_namespaces: set[str]) -> None:
         for kind, resource in _RESOURCES.items():
             items = api.items(f"/api/v1/{resource}")
             self.by_kind[kind] = {full_name(item): item for item in items}
@@ -56,7 +54,7 @@ class PodReferenceReader:
         for namespace in sorted(secret_namespaces):
             self._list_secrets(api, namespace)
 
-    def _get_one(self, api: KubernetesApiConnection, kind: str, namespace: str, name: str) -> None:
+    def _get_one(self, api: KubernetesApi, kind: str, namespace: str, name: str) -> None:
         try:
             if kind == "Secret":
                 self._list_secrets(api, namespace, fieldSelector=f"metadata.name={name}")
@@ -65,7 +63,7 @@ class PodReferenceReader:
         except KubernetesAuthError:
             self._forbidden_kinds.add(kind)
 
-    def _list_secrets(self, api: KubernetesApiConnection, namespace: str, **query: object) -> None:
+    def _list_secrets(self, api: KubernetesApi, namespace: str, **query: object) -> None:
         # A table has no column for the namespace, and an annotation may hold a Secret's values.
         for name in api.names(f"/api/v1/namespaces/{namespace}/secrets", **query):
             self.by_kind["Secret"][f"{namespace}/{name}"] = {"metadata": {}}
