@@ -31,7 +31,7 @@ def attribute_to_workloads(comparison: HostStateChangesBuilder) -> None:
     for problems in (comparison.lost, comparison.pending, comparison.warnings):
         problems[:] = [*filter(None, map(attribution.relate, [*problems]))]
     attribution.group_unreached(comparison.lost)
-    lost = {problem.owner for problem in comparison.lost if problem.part == PART}
+    lost = {problem.owner for problem in comparison.lost if problem.part == PART} - {""}
     comparison.gaps[:] = (
         gap for gap in comparison.gaps if not (gap.owner in lost or attribution.is_gone(gap.owner))
     )

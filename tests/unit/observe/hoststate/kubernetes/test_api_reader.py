@@ -159,6 +159,16 @@ def test_pod_that_does_not_return_fails_unless_it_is_tolerated(drill):
         assert ("pod/game" in judgement.reason) is (verdict is Verdict.FAIL)
 
 
+def test_cordoned_node_fails_and_the_clusters_gaps_are_still_listed(drill):
+    drill.start()
+    after = recorded("after_reboot")
+    find(after, NODES, "home")["spec"]["unschedulable"] = True
+    (judgement,), gaps = drill.finish(after)
+    assert judgement.verdict is Verdict.FAIL
+    assert "the Kubernetes node home is cordoned" in judgement.reason
+    assert "the answers of the cluster's DNS" in gaps
+
+
 def test_pod_statuses_from_the_previous_boot_do_not_count(drill):
     drill.start()
     judgements, _ = drill.finish(
