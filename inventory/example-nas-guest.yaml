@@ -40,7 +40,3 @@ mounts:
 
 services:
   jellyfin: {http: "http://192.0.2.60:8096/health", host: media, budget: 10m}
-
-# A reboot of Proxmox VE needs a recent copy of /etc/pve. Keep another one off this node.
-backups:
-  etc_pve: {host: nas, path: /mnt/tank/backups/etc-pve}

@@ -40,7 +40,3 @@ dns:
 # `interface` is the NIC of the computer that runs blackstart.
 dhcp:
   router: {address: 192.0.2.1, host: router, interface: eth0, budget: 5m}
-
-# A reboot of Proxmox VE needs a recent copy of /etc/pve. Keep another one off this node.
-backups:
-  etc_pve: {host: docker, path: /srv/backups/etc-pve}

@@ -242,7 +242,7 @@ class K3sClient:
         except (Unreachable, TimedOut) as error:
             reason = str(error).removeprefix(f"{server}: ")
             doctor = blackstart_command("doctor")
-            fix = f"on {server}: systemctl status k3s; then test it with: {doctor}"
+            fix = f"check that Kubernetes runs on {server}; then test it with: {doctor}"
             error.because = FindingRootCause(
                 server, f"{server} does not respond (k3s: {reason})", fix
             )

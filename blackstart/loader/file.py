@@ -18,7 +18,7 @@ from blackstart.model.values.encodings import decode, encoding_of
 MAX_BYTES = 1 << 18
 """The size limit of a file. It rejects a device or a log that was passed by mistake."""
 
-_NO_KEYS = frozenset({"[key]", "[access]", "[none]"})
+_NO_KEYS = frozenset({"[key]", "[access]", "[flag]", "[none]"})
 """Parts of pydantic's error paths that are not keys in the file, such as union tags."""
 
 M = TypeVar("M", bound=BaseModel)

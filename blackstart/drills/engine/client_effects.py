@@ -42,16 +42,17 @@ def with_client_effects(
         length = format_duration(stall_s)
         return plan.with_notice(f"with confirmations and retries, clients stall for about {length}")
 
-    return [complete(_with_clients_of_nas_guests(site, plan)) for plan in plans]
+    return [complete(_with_nas_clients(site, plan)) for plan in plans]
 
 
-def _with_clients_of_nas_guests(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
-    """Add the mounts that go down with a guest to the blast radius."""
+def _with_nas_clients(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
+    """Add the clients of each NAS that goes down to the blast radius."""
     inventory = site.inventory
     down = hosts_shut_down(plan, inventory)
-    servers = [name for name in nas_hosts(inventory) if name in inventory.guests and name in down]
+    servers = [name for name in nas_hosts(inventory) if name in down]
+    guests = inventory.guests.keys() & servers  # a node's mounts follow from ``nodes_down``
     mounts = mounts_to_probe(inventory).items()
-    clients = [subject("mount", name) for name, mount in mounts if mount.server in servers]
+    clients = [subject("mount", name) for name, mount in mounts if mount.server in guests]
     for server in filter(inventory.ssh_of, servers):
         clients += other_shares(site, server, PROTOCOLS.choices)
     return replace(plan, blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))))

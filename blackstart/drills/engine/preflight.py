@@ -342,10 +342,8 @@ class DrillPreflight(DrillComponent):
             kind = (
                 ProgressMessageKind.GUARD_REFUSED
                 if result.blocks_drill
-                else ProgressMessageKind.DETAIL
+                else ProgressMessageKind.GUARD_PASSED
             )
-            if result.refusal is None:
-                kind = ProgressMessageKind.GUARD_PASSED
             self.log.note(
                 ProgressMessage(f"{result.guard}: {result.display_text}", kind, guard=result.guard)
             )

@@ -16,6 +16,7 @@ from blackstart.model.site.document import (
     Path,
     Rule,
     entries,
+    guest_has_login,
     host_key,
     section,
     text,
@@ -155,7 +156,7 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
         "declare a project in `compose:` with host: {name}, or remove this consent",
     ),
     "ssh": (
-        lambda document, name, body: name in section(document, "nodes") or body.get("ssh") is True,
+        lambda document, name, body: name in section(document, "nodes") or guest_has_login(body),
         "{fault} is injected over ssh, but guest '{name}' has no `ssh: true`",
         "add `ssh: true` to the guest, or remove this `may_break:` entry",
     ),

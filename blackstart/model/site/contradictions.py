@@ -18,6 +18,7 @@ from blackstart.model.site.document import (
     Path,
     Rule,
     entries,
+    guest_has_login,
     host_key,
     section,
     string_items,
@@ -57,7 +58,7 @@ def _check_compose_guests_have_ssh(document: Document) -> Iterator[InventoryProb
         guest = text(project, key := host_key(project))
         if guest is None or guest not in guests:
             continue
-        if section(guests, guest).get("ssh") is not True:
+        if not guest_has_login(section(guests, guest)):
             what = f"containers are read over ssh, but guest '{guest}' has no `ssh: true`"
             remedy = f"add that to guest '{guest}'"
             yield InventoryProblem(("compose", name, key), what, remedy, also=("guests", guest))
@@ -72,7 +73,7 @@ def _check_services_have_one_probe(document: Document) -> Iterator[InventoryProb
 
 def _check_no_probe_of_ssh_port(document: Document) -> Iterator[InventoryProblem]:
     """Report TCP probes of an ssh port: sshd blocks clients that connect without logging in."""
-    logins = [body for _, body in entries(document, "nodes")]
+    logins = [body for kind in ("nodes", "guests") for _, body in entries(document, kind)]
     ports = {section(body, "ssh").get("port", 22) for body in (document, *logins)}
     for name, service in entries(document, "services"):
         port = (text(service, "tcp") or "").rpartition(":")[2]

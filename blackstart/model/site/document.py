@@ -64,6 +64,11 @@ def text(body: Document, key: str) -> str | None:
     return value if isinstance(value, str) else None
 
 
+def guest_has_login(guest: Document) -> bool:
+    """Return whether a guest's entry has ``ssh: true``, or ssh settings of its own."""
+    return guest.get("ssh") is True or isinstance(guest.get("ssh"), Mapping)
+
+
 def host_key(body: Document) -> str:
     """Return the key with which an entry names its node or guest: ``host``, or else ``guest``."""
     return "guest" if "guest" in body and "host" not in body else "host"

@@ -252,6 +252,22 @@ Ssh = Annotated[
 """An ssh login, or ``none`` for a host that blackstart must not log in to."""
 
 
+def _guest_ssh_union_tag(value: object) -> str:
+    if isinstance(value, dict | SshAccess):
+        return "[access]"
+    return "[none]" if value == "none" else "[flag]"
+
+
+GuestSsh = Annotated[
+    Annotated[bool, Tag("[flag]")]
+    | Annotated[SshAccess, Tag("[access]")]
+    | Annotated[Literal["none"], Tag("[none]")],
+    Discriminator(_guest_ssh_union_tag),
+    AfterValidator(lambda value: False if value == "none" else value),
+]
+"""A guest's ssh login. ``none`` becomes ``False``, so the value is true if there is a login."""
+
+
 class ProxmoxAccess(InventorySection):
     """Access to the Proxmox VE API over HTTPS.
 
@@ -356,8 +372,9 @@ class Guest(InventorySection):
     restore_budget: Budget | None = None
     """The time within which a restored copy of the guest must be serving. The default is
     ``backups.restore_budget``."""
-    ssh: bool = False
-    """Whether blackstart may log in to the guest with the site's ssh settings."""
+    ssh: GuestSsh = False
+    """``true`` to log in to the guest with the site's ssh settings, or the guest's own settings.
+    With ``false`` or ``none``, blackstart does not log in."""
     running: bool = True
     """Set this to ``false`` for a guest that is meant to be off."""
     agent: bool = True
@@ -757,7 +774,8 @@ class Inventory(InventorySection):
         node, guest = self.nodes.get(host), self.guests.get(host)
         if node is None and (guest is None or not guest.ssh):
             return None
-        access = (node.ssh if node is not None else None) or self.ssh
+        declared = (node or self.guests[host]).ssh
+        access = declared if isinstance(declared, SshAccess | str) else self.ssh
         return None if access == "none" else access
 
     def guests_of(self, node: str) -> dict[str, Guest]:

@@ -16,6 +16,7 @@ from blackstart.model.site.document import (
     Rule,
     did_you_mean,
     entries,
+    guest_has_login,
     host_key,
     section,
     string_items,
@@ -262,7 +263,7 @@ def _check_guest_names_are_in_dns(document: Document) -> Iterator[InventoryProbl
 def _check_mount_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report mounts whose server or host is not declared, or whose host is a guest without ssh."""
     known = {*section(document, "nodes"), *section(document, "guests")}
-    closed = {name for name, guest in entries(document, "guests") if guest.get("ssh") is not True}
+    closed = {name for name, guest in entries(document, "guests") if not guest_has_login(guest)}
     for name, mount in entries(document, "mounts"):
         for key in ("server", "host"):
             value = text(mount, key)
@@ -282,7 +283,7 @@ def _check_mount_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
 def _check_ssh_hosts_exist(document: Document) -> Iterator[InventoryProblem]:
     """Report backups, restores, canaries and a UPS whose host is not a node or a guest with ssh."""
     nodes = set(section(document, "nodes"))
-    guests = {name for name, body in entries(document, "guests") if body.get("ssh") is True}
+    guests = {name for name, body in entries(document, "guests") if guest_has_login(body)}
     named = ((key, name) for key in ("restores", "canaries") for name in section(document, key))
     for place in (("backups", "etc_pve"), ("ups",), *named):
         host = text(section(document, *place), "host")

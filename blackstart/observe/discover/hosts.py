@@ -205,10 +205,8 @@ class HostInventoryEntries:
             return {}
         for item in self.placed:
             if item.name == name:
-                own = _ssh_override(item.host, self.hosts)
-                if item.section == "guests":
-                    return {} if own else {"ssh": True, **item.host.runs_entry}
-                return own | item.host.runs_entry
+                default = {"ssh": True} if item.section == "guests" else {}
+                return (_ssh_override(item.host, self.hosts) or default) | item.host.runs_entry
         return {}
 
     def ssh_entry_or_disabled(self, name: str) -> dict[str, Any]:

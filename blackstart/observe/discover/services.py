@@ -91,8 +91,6 @@ def mounts_of(
     left_out: list[str] = []
     machines = {**nodes, **guests}
     for item in found.placed:
-        if item.section == "guests" and "ssh" not in found.ssh_override_entry(item.name):
-            continue
         for mount in network_mounts(item.host.seen):
             where = f"{item.name} mounts {mount.source} at {mount.target}"
             protocol = PROTOCOL_OF_TYPE.get(mount.fstype)
@@ -203,8 +201,6 @@ def _render_canary_proposals(hosts: HostInventoryEntries) -> Iterator[str]:
     """Yield a canary for each writable network mount, as comments, because it is a consent."""
     entries: dict[str, CommentedMap] = {}
     for item in hosts.placed:
-        if item.section == "guests" and "ssh" not in hosts.ssh_override_entry(item.name):
-            continue
         for mount in network_mounts(item.host.seen):
             if "ro" not in mount.options and _is_valid_as(_PATH, mount.target):
                 name = f"{item.name}-{to_host_label(posixpath.basename(mount.target), 'mount')}"
@@ -289,9 +285,7 @@ def _render_compose_section(found: HostInventoryEntries) -> Iterator[str]:
         for name, containers in _running_projects(item.host).items():
             directory = containers[0].directory
             services = sorted({one.service for one in containers})
-            if item.section == "guests" and "ssh" not in found.ssh_override_entry(item.name):
-                why = "this guest needs another login than the site's"
-            elif not re.fullmatch(COMPOSE_PATH, directory) or not directory.strip("/"):
+            if not re.fullmatch(COMPOSE_PATH, directory) or not directory.strip("/"):
                 why = "its containers do not name a usable project directory"
             elif not all(re.fullmatch(SERVICE_NAME, service) for service in services):
                 why = "`services:` does not support the names of its services"

@@ -189,5 +189,8 @@ def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe
 
 
 def _ssh_ports(inventory: Inventory) -> frozenset[int]:
-    declared = (inventory.ssh, *(node.ssh for node in inventory.nodes.values()))
+    declared = (
+        inventory.ssh,
+        *(host.ssh for host in (inventory.nodes | inventory.guests).values()),
+    )
     return frozenset(access.port for access in declared if isinstance(access, SshAccess))

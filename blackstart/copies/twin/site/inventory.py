@@ -39,7 +39,7 @@ def _with(part: P, **changes: Any) -> P:
 
 def twin_inventory(real: Inventory, survey: TwinCandidates, layout: TwinNetworkLayout) -> Inventory:
     """Return the inventory of the twins."""
-    guests = {name: real.guests[name] for name in twin_guests(real, survey)}
+    guests = {name: _guest(real.guests[name]) for name in twin_guests(real, survey)}
     nodes = {name: _node(real, survey, name) for name in survey.hosts}
     present = {*nodes, *guests}
 
@@ -112,6 +112,10 @@ def _host(service: Service) -> str | None:
 def _direct(access: SshAccess) -> SshAccess:
     """Drop the jump hosts, because this computer is on every network of the twins."""
     return _with(access, jump=())
+
+
+def _guest(guest: Guest) -> Guest:
+    return _with(guest, ssh=_direct(guest.ssh)) if isinstance(guest.ssh, SshAccess) else guest
 
 
 def _node(real: Inventory, survey: TwinCandidates, name: str) -> Node:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from blackstart.drills.safety.guards.base import (
     GuardResult,
+    PermissionRefusalMessage,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
@@ -27,7 +28,17 @@ class NoLoginGuard:
     name = "no-login"
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
-        """Refuse if an affected node without a login has a role that cannot be judged."""
+        """Refuse if an affected node without a login has a role that cannot be judged.
+
+        Only a simulation can plan a change inside a guest without a login, so it gets a warning.
+        """
+        inventory = request.site.inventory
+        changed_host = request.plan.undo_host
+        if changed_host in inventory.guests and inventory.ssh_of(changed_host) is None:
+            return PermissionRefusalMessage(
+                f"{request.plan.fault} runs inside {changed_host}, which has no login; add "
+                "`ssh: true` to that guest, or drill it with guest-reboot"
+            )
         hosts = request.affected_nodes_without_login
         if not hosts:
             return None

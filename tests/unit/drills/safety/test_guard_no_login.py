@@ -169,3 +169,16 @@ def test_vote_of_a_node_without_a_login_is_read_from_its_peers(tmp_path, third_m
     request = request_with(tmp_path, {"router": ROUTER}, "router")
     reader = PeerReader(request.site.inventory, third_member)
     assert refusing_guards(at(request, cluster_views=reader)) == guards
+
+
+@pytest.mark.parametrize(("has_login", "is_refused"), [(True, False), (False, True)])
+def test_simulation_warns_of_a_fault_inside_a_guest_without_a_login(
+    tmp_path, has_login, is_refused
+):
+    inventory = small_site()
+    guest = inventory.guests["box"].model_copy(update={"ssh": has_login})
+    inventory = inventory.model_copy(update={"guests": inventory.guests | {"box": guest}})
+    request = planned(request_for(tmp_path, inventory=inventory), target="box", undo_host="box")
+    result = answer("no-login", at(request, simulated=True))
+    assert (result.refusal is not None) is is_refused
+    assert not result.blocks_drill
