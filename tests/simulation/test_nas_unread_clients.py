@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart import block_ports_on_nas, stop_guest, stop_nas_file_server
+from blackstart import block_ports_on_nas, reboot, stop_guest, stop_nas_file_server
 from blackstart.drills.engine.measurements.share_clients import describe_evidence
 from blackstart.errors import BlackstartError, Refusal
 from blackstart.model.site.consents import could_consent
@@ -36,6 +36,15 @@ def test_connected_guest_is_in_the_blast_radius(tmp_path, make):
     harness = Harness(tmp_path, world)
     assert run_drill(harness, make("nas")) == "pass"
     assert differences_from_initial_state(world) == ()
+    assert "shares/app" in harness.journal().of("fault.planned")[0].data["plan"]["blast_radius"]
+
+
+def test_connected_host_is_in_the_blast_radius_of_the_reboot_of_a_nas_node(tmp_path):
+    nas = {"address": "192.0.2.20", "role": "nas", "may_break": consents("reboot")}
+    nodes = {"nas": nas, "app": {"address": "192.0.2.21", "role": "host"}}
+    world = SimulatedSiteState(load({"site": "lab", "domain": "lab.test", "nodes": nodes}))
+    harness = Harness(tmp_path, world)
+    assert run_drill(harness, reboot("nas")) == "pass"
     assert "shares/app" in harness.journal().of("fault.planned")[0].data["plan"]["blast_radius"]
 
 

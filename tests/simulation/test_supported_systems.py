@@ -4,8 +4,12 @@ import re
 
 import pytest
 
+from blackstart import cold_start
+from blackstart.loader.inventory import load
+from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
+from tests.support.sites.simulated import site_of
 
 pytestmark = pytest.mark.integration
 
@@ -46,3 +50,10 @@ def test_promised_drills_are_ready_in_a_plan(tmp_path, name):
     result = run_promised_drills(tmp_path, name, "--plan")
     assert result.code == 0, result.said
     assert f"{len(PROMISED[name])} passed" in result.said
+
+
+def test_cold_start_leaves_an_appliance_on():
+    inventory = load(ROOT / "inventory/example-proxmox-pihole.yaml")
+    plan = cold_start("home").plan(site_of(SimulatedSiteState(inventory)))
+    assert plan.nodes_down == plan.consent_required_from == ("pve",)
+    assert plan.notices == ("router has no login, so it keeps its power",)

@@ -53,8 +53,9 @@ def _with_nas_clients(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     guests = inventory.guests.keys() & servers  # a node's mounts follow from ``nodes_down``
     mounts = mounts_to_probe(inventory).items()
     clients = [subject("mount", name) for name, mount in mounts if mount.server in guests]
-    for server in filter(inventory.ssh_of, servers):
-        clients += other_shares(site, server, PROTOCOLS.choices)
+    if not kind_of(plan.fault).takes_all_down:
+        for server in filter(inventory.ssh_of, servers):
+            clients += other_shares(site, server, PROTOCOLS.choices)
     return replace(plan, blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *clients))))
 
 

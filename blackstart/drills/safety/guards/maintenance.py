@@ -82,14 +82,14 @@ class StorageHealthyGuard:
             return f"storage is degraded: {'; '.join(damage)}; repair that first"
         if refusal := refuse_unless_intact(request, self.name):
             return refusal
-        looked = "; ".join(
-            f"{host}: {', '.join(seen.value.seen)}" for host, seen in hosts.items() if seen.value
+        inspected = "".join(
+            f"; {host}: {', '.join(fact.value.seen)}" for host, fact in hosts.items() if fact.value
         )
         unseen_disks = skipped_hosts_note(
             "arrays, pools and disks of", nodes_without_login(site.inventory)
         )
         return SafetyGuardApproval(
-            f"{len(stores.value)} storages are active; {looked}{unseen_disks}"
+            f"{len(stores.value)} storages are active{inspected}{unseen_disks}"
         )
 
 

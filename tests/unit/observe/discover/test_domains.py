@@ -12,6 +12,7 @@ from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import Domains, SshDiscoveredGuest
 from blackstart.model.network.maas_facts import MaasInterface, MaasNode, MaasSubnetLink
+from blackstart.model.site.inventory import SshAccess
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import DiscoveredMaas, render_maas_inventory
 from blackstart.observe.discover.domains import _unused_guest_name
@@ -86,6 +87,13 @@ def test_guest_that_was_also_read_over_ssh_is_not_declared_as_a_node(tmp_path: P
     assert [*inventory.nodes] == ["kvm1", "web"]
     guest = inventory.guests["shop"]
     assert (guest.domain, guest.ssh) == ("web", True)
+
+
+def test_guest_with_another_user_gets_ssh_settings_of_its_own(tmp_path: Path) -> None:
+    domains = survey_domains(virsh(tmp_path), "kvm1")
+    guest = replace(found("shop", GUEST), access=SshAccess(user="ubuntu"))
+    inventory = parse(text(domains, guest, found("web", "192.0.2.77")), "written")
+    assert [inventory.ssh_of(host).user for host in ("kvm1", "shop")] == ["root", "ubuntu"]
 
 
 def test_discover_reports_a_libvirt_host_whose_guests_cannot_be_listed(tmp_path: Path) -> None:
