@@ -80,7 +80,9 @@ class ServerFault(UndoStepReverter):
 
     def _fault_for(self, site: SiteDrivers, server: NetworkServer) -> ServiceFault:
         """Return the fault for a kind of server. Raises ``Rejected`` if there is none."""
-        host, name, kind = server.service.host, server.service.name, server.service.kind
+        host = server.service.host
+        name = server.service.name
+        kind = server.service.kind
         is_dhcp = self.protocol == "dhcp"
         if kind == "unit":
             return self._fault_for_unit(site, server)
@@ -101,7 +103,8 @@ class ServerFault(UndoStepReverter):
 
     def _fault_for_unit(self, site: SiteDrivers, server: NetworkServer) -> ServiceFault:
         """Return a fault that needs ``units:``, unless the host's role allows the unit."""
-        host, units = server.service.host, (server.service.name,)
+        host = server.service.host
+        units = (server.service.name,)
         is_dhcp = self.protocol == "dhcp"
         allowed = units_allowed_by_role(site.inventory, host, self.name, units)
         if not allowed.isdisjoint(SERVER_UNITS[self.protocol]) or not site.lists_services:

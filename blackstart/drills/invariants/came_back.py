@@ -161,8 +161,10 @@ def judge_unreadable(
     """Judge a host that could not be read before the fault, or after it."""
     error = record.error.removeprefix(f"{host}: ") or "the drill ended first"
     if record.before is None and record.is_optional:
-        item = "its pods, Ingresses and DNS" if host == KUBERNETES else "the inside of the guest"
-        return [], HostStateDiff(host=host, uncompared=(f"{item}: {error}",))
+        contents = (
+            "its pods, Ingresses and DNS" if host == KUBERNETES else "the inside of the guest"
+        )
+        return [], HostStateDiff(host=host, uncompared=(f"{contents}: {error}",))
     if record.before is None:
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:

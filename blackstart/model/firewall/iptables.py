@@ -147,8 +147,8 @@ def read_nat_table(lines: Iterable[str]) -> Table:
         elif line.startswith("-A "):
             text = _COMMENT.sub("", line).rstrip()
             nat = _NAT_TARGET.search(text)
-            _, name, *words = (f"{text[: nat.start()]} -j DNAT" if nat else text).split()
-            rule = _parse_rule(words)
+            _, name, *arguments = (f"{text[: nat.start()]} -j DNAT" if nat else text).split()
+            rule = _parse_rule(arguments)
             if rule is not None and nat is not None:
                 target = f"{nat['ipv6'] or nat['ip'] or ''} {nat['port']}"
                 rule = FirewallRule(rule.conditions, "dnat", target)

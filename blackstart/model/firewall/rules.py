@@ -138,8 +138,8 @@ def possible_verdicts(
     hooks |= {"postrouting"} if packet.outgoing else set()
     return combine_verdicts(
         frozenset(
-            chain.policy if it == "return" else "accept" if it == "accept" else "drop"
-            for it in evaluate_chain(table, name, packet, trusted)
+            {"return": chain.policy, "accept": "accept"}.get(outcome, "drop")
+            for outcome in evaluate_chain(table, name, packet, trusted)
         )
         for name, chain in table.items()
         if chain.hook in hooks

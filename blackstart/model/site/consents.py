@@ -61,12 +61,13 @@ def _check_fault_prerequisites(document: Document) -> Iterator[InventoryProblem]
         row = faults()[fault]
         if kind not in row.applies_to or row.needs is None:
             continue
-        declared, missing, remedy = _NEEDS[row.needs]
+        lacks_login = (
+            row.needs in _ON_FILE_SERVER and kind == "guests" and not guest_has_login(body)
+        )
+        declared, missing, remedy = _NEEDS["ssh" if lacks_login else row.needs]
         path: Path = (kind, name, "may_break", fault)
-        if row.needs in _ON_FILE_SERVER and not _NEEDS["ssh"][0](document, name, body):
-            what, todo = (words.format(fault=fault, name=name) for words in _NEEDS["ssh"][1:])
-            yield InventoryProblem(path, what, todo)
-        elif PROTOCOLS in row.parameters and (used := _protocols_served_by(document, name)):
+        used = [] if lacks_login else _protocols_served_by(document, name)
+        if PROTOCOLS in row.parameters and used:
             allowed = section(body, "may_break", fault).get(PROTOCOLS.consent_key, ["nfs"])
             if isinstance(allowed, list | tuple) and not any(item in allowed for item in used):
                 what = f"the mounts from '{name}' use {used[0].upper()}, which this does not allow"

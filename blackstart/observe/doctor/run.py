@@ -196,10 +196,10 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
     """Test the ssh login to one host, its privileges, and its hypervisor's command line."""
     thing, access = f"ssh {host}", contacts.inventory.ssh_of(host)
     if access is None:
-        said = "`ssh: none`: this host is only probed; to read it, give `ssh:` a user and key"
+        detail = "`ssh: none`: this host is only probed; to read it, give `ssh:` a user and key"
         if is_nas_without_login(contacts.inventory, host):
-            said = "`ssh: none`: verify judges this NAS by what its clients mount"
-        return (ConnectivityResult(thing=thing, state=ConnectivityState.CLOSED, said=said),)
+            detail = "`ssh: none`: verify judges this NAS by what its clients mount"
+        return (ConnectivityResult(thing=thing, state=ConnectivityState.CLOSED, said=detail),)
     try:
         login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:

@@ -40,15 +40,16 @@ class NoLoginGuard:
                 "`ssh: true` to that guest, or drill it with guest-reboot"
             )
         hosts = request.affected_nodes_without_login
-        if not hosts:
-            return None
         problems = [problem for host in hosts for problem in _unjudged_roles(request, host)]
         problems += _cluster_problems(request, hosts)
+        problems += _unjudged_nas_guest(request)
         if problems:
             return (
                 f"{'; '.join(problems)}; {GRANT}, or check this yourself and pass "
                 f"--waive {self.name}=REASON"
             )
+        if not hosts:
+            return None
         return SafetyGuardApproval(
             f"nothing that cannot be judged is known to depend on {', '.join(hosts)}"
         )
@@ -67,6 +68,16 @@ def _unjudged_roles(request: SafetyGuardContext, host: str) -> Iterator[str]:
         yield f"etcd may need the vote of {host}, and Kubernetes cannot be read ({error})"
 
 
+def _unjudged_nas_guest(request: SafetyGuardContext) -> Iterator[str]:
+    """Describe a target that is a NAS guest, if neither it nor any of its clients can be read."""
+    inventory = request.site.inventory
+    target = request.plan.target
+    guest = inventory.guests.get(target)
+    has_mount = any(mount.server == target for mount in inventory.mounts.values())
+    if guest is not None and guest.role == "nas" and not guest.ssh and not has_mount:
+        yield f"{target} serves storage, and has neither a login nor a client in `mounts:`"
+
+
 def _is_mounted_by_a_host(request: SafetyGuardContext, server: str) -> bool:
     names = node_names_and_address(request.site.inventory, server)
     mounts = (mount for host in request.facts.hosts.values() for mount in host.mounts.value or ())
@@ -76,6 +87,6 @@ def _is_mounted_by_a_host(request: SafetyGuardContext, server: str) -> bool:
 
 def _cluster_problems(request: SafetyGuardContext, hosts: tuple[str, ...]) -> Iterator[str]:
     """Describe the clusters that other machines report, and that may need these hosts' votes."""
-    for ruling in rulings_for(request.clusters, hosts):
+    for ruling in rulings_for(request.clusters if hosts else (), hosts):
         if ruling.outcome is MemberLossOutcome.UNSEEN:
             yield ruling.text

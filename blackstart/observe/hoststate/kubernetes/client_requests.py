@@ -111,10 +111,10 @@ class ClusterClient:
 
 def _first_question(entry: PodNetworkEndpoint) -> ServiceProbeRequest:
     fields = entry.questions[0] if entry.questions else {"protocol": "connect"}
-    words = (entry.name, fields["protocol"], fields.get("name"), fields.get("path"))
+    id_parts = (entry.name, fields["protocol"], fields.get("name"), fields.get("path"))
     return ServiceProbeRequest(
         **fields,
-        id=" ".join(filter(None, words)) + FROM_OUTSIDE,
+        id=" ".join(filter(None, id_parts)) + FROM_OUTSIDE,
         endpoint=entry.name,
         owner=entry.owner,
         address=entry.addresses[0],

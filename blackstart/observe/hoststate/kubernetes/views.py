@@ -32,7 +32,7 @@ def clusters_in(*states: HostState) -> list[KubernetesState]:
 
 def has_workloads(states: Mapping[str, HostState]) -> bool:
     """Return whether any of these hosts, or one of their guests, has listed pods."""
-    return any(own.workloads.value for state in states.values() for own in with_guests(state))
+    return any(state.workloads.value for host in states.values() for state in with_guests(host))
 
 
 def is_read_on_server(addresses: Collection[str], states: Mapping[str, HostState]) -> bool:

@@ -182,3 +182,15 @@ def test_simulation_warns_of_a_fault_inside_a_guest_without_a_login(
     result = answer("no-login", at(request, simulated=True))
     assert (result.refusal is not None) is is_refused
     assert not result.blocks_drill
+
+
+@pytest.mark.parametrize(
+    ("keys", "is_refused"),
+    [({"role": "nas"}, True), ({"role": "nas", "ssh": True}, False), ({}, False)],
+)
+def test_nas_guest_needs_a_login_or_a_declared_mount(tmp_path, keys, is_refused):
+    inventory = small_site()
+    guest = inventory.guests["box"].model_copy(update={"ssh": False} | keys)
+    inventory = inventory.model_copy(update={"guests": inventory.guests | {"box": guest}})
+    request = planned(request_for(tmp_path, inventory=inventory), target="box", nodes_down=())
+    assert answer("no-login", request).blocks_drill is is_refused
