@@ -28,7 +28,7 @@ from blackstart.drills.faults.base import adapt_to_target
 from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import CommandResult
-from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.inventory import DhcpServer, Inventory, Node
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, TOO_EARLY, copies, mark, shared_site
 from tests.support.drills.guard_inputs import answer
@@ -209,6 +209,17 @@ def dhcp_case(unit: str) -> Case:
 
 SHARES = st.sampled_from(["70%", "90%"])
 BATCH = api.RestoreBatch(host="a1", copies=copies("box"))
+
+
+def renewal_after_router(_: str) -> Any:
+    """Return the first renewal that follows the reboot of a DHCP server without a login."""
+    site = shared_site()
+    router = Node(address="10.0.0.254", ssh="none")
+    server = DhcpServer(address="10.0.0.254", interface="eth0")
+    update = {"nodes": site.nodes | {"router": router}, "dhcp": {"lan": server}}
+    return api.renew_leases_from(site.model_copy(update=update), "router")[0]
+
+
 CASES_BY_FUNCTION = {
     "block_ports_on_nas": simple(api.block_ports_on_nas, "nas-block", "nas1"),
     "cold_start": st.builds(
@@ -253,6 +264,7 @@ CASES_BY_FUNCTION = {
         lambda _: api.renew_all_leases(shared_site())[0], "lease-renewal", "box", may_follow=True
     ),
     "renew_lease": simple(api.renew_lease, "lease-renewal", "box", may_follow=True),
+    "renew_leases_from": simple(renewal_after_router, "lease-renewal", "box", may_follow=True),
     "restart_server": server_case(api.restart_server, "service-restart"),
     "restart_service": service_case(api.restart_service, "service-restart"),
     "restart_unit": unit_case(api.restart_unit, "service-restart"),
