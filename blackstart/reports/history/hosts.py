@@ -10,6 +10,7 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.without_ssh import optional_nodes
 from blackstart.reports.findings.tracked_finding import ON_TWINS
 from blackstart.reports.history.record import DrillHistory, open_failures
 from blackstart.reports.history.verifications import HostVerifyResult, VerifyHistory
@@ -73,7 +74,8 @@ def hosts_of(
 ) -> tuple[HostTestHistory, ...]:
     """Return the nodes of the inventory, the worst first.
 
-    A failed reboot counts only for the hosts ``with_losses`` that are still open.
+    A failed reboot counts only for the hosts ``with_losses`` that are still open. A node without a
+    login is left out until a check or a drill has judged it, because it is only a gap.
     """
     hosts = []
     latest = {it.host: it for it in boots}
@@ -92,9 +94,12 @@ def hosts_of(
             VerificationMethod.REBOOT: observed.get(name),
             VerificationMethod.DRILL: _latest_failure_or_result(_drill_results(name, history)),
         }
-        hosts.append(
-            HostTestHistory(name, {method: it for method, it in results.items() if it is not None})
+        host = HostTestHistory(
+            name, {method: result for method, result in results.items() if result is not None}
         )
+        is_judged = host.verdict is not Verdict.UNPROVEN or VerificationMethod.DRILL in host.results
+        if is_judged or name not in optional_nodes(inventory, None):
+            hosts.append(host)
     return tuple(sorted(hosts, key=lambda host: WORST_FIRST.index(host.verdict)))
 
 
