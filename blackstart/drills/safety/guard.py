@@ -111,7 +111,7 @@ PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
 NOT_FOR_TWINS = PERMISSIONS | {
     *("not-halted", "practised", "nothing-open", "witness", "blockers", "alerts"),
     *("busy", "storage", "open-writes", "ha-fencing", "ups", "out-of-band", "own-path"),
-    "maas-config",
+    *("maas-config", "no-login"),
 }
 """The guards that a twin drill skips, because they protect only the real site.
 

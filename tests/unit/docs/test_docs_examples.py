@@ -141,7 +141,8 @@ def test_examples_on_the_page_are_valid(page: Path, pytest_parser: pytest.Parser
     for arguments in commands_in(text):
         parse_command(arguments, pytest_parser)
     for excerpt in code_blocks(text, "yaml"):
-        if "\njobs:\n" not in excerpt:  # tests/machine/test_ci_workflow.py runs the workflow
+        # test_ci_workflow.py runs the workflow, and test_k3s_apiserver.py applies the role.
+        if "\njobs:\n" not in excerpt and not excerpt.startswith("apiVersion:"):
             parse_excerpt(excerpt)
     for source in code_blocks(text, "python"):
         ast.parse(source)

@@ -123,7 +123,7 @@ def test_discovery_reads_a_host_again_only_if_it_timed_out_and_is_slow(monkeypat
     ssh = SimpleNamespace(run=lambda host, *a, **k: outputs[host].run(host, *a, **k), close=list)
     monkeypatch.setattr(discover_hosts, "SshRunner", lambda _: ssh)
     monkeypatch.setattr(discover_hosts, "survey_host", survey)
-    hosts = dict.fromkeys(outputs, SimpleNamespace(sudo=None, libvirt=False))
+    hosts = dict.fromkeys(outputs, SimpleNamespace(sudo=None, libvirt=False, address="192.0.2.1"))
     surveys, _ = discover_hosts._survey_hosts(hosts, hosts, set(), pvesh=False, warns_of_sudo=False)
     assert sorted(reads) == [("fast", 1), ("slow", 1), ("slow", MAX_HOST_FACTOR)]
     assert surveys["slow"].domain.error == "read again"

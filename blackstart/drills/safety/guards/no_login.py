@@ -34,7 +34,8 @@ class NoLoginGuard:
         """
         inventory = request.site.inventory
         changed_host = request.plan.undo_host
-        if changed_host in inventory.guests and inventory.ssh_of(changed_host) is None:
+        guest = inventory.guests.get(changed_host or "")
+        if request.site.simulated and guest is not None and not guest.ssh:
             return PermissionRefusalMessage(
                 f"{request.plan.fault} runs inside {changed_host}, which has no login; add "
                 "`ssh: true` to that guest, or drill it with guest-reboot"

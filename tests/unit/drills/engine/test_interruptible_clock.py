@@ -125,13 +125,13 @@ def test_outer_abort_conditions_are_suspended_inside_a_nested_with_block() -> No
 
 def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_path: Path) -> None:
     world = SimulatedSiteState(
-        shared_site(), SimulatedFailures(guests_die={"dns1": 16.5, "dns2": 17.5})
+        shared_site(), SimulatedFailures(guests_die={"dns1": 17.0, "dns2": 18.0})
     )
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=60.0) == "fail"
     judged, harm = harness.journal().of("judgement")
     assert judged.data["name"] == "stop-condition"
-    assert judged.at - 1000.0 < 17.5 + 3.0 + 1.5
+    assert judged.at - 1000.0 < 18.0 + 3.0 + 1.5
     assert (harm.data["name"], harm.data["verdict"]) == ("never-down", "fail")
     assert "down at once for 6.0s; at most 3.0s is allowed" in harm.data["reason"]
     assert not harness.open()

@@ -10,7 +10,9 @@ import pytest
 
 from blackstart import MAAS_UNITS, cold_start, kill_service, restart_service, stop_service
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
+from blackstart.drills.faults.service_server import ServerFault
 from blackstart.model.faults.changes import RestartUnitStep, StopUnitStep
+from blackstart.model.hosts.service_units import SERVER_UNITS
 from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.services.choice import choose
 from blackstart.plugin.targets import SERVING
@@ -69,7 +71,8 @@ def test_shipped_drills_need_no_name_in_units_but_obey_exclusions(tmp_path):
         scenarios.add(name)
         listed = with_consent(inventory, fault.target, fault.name, units=("hello",))
         request = request_for(tmp_path, inventory=listed)
-        for unit in fault.units:  # the host may run any of them
+        units = SERVER_UNITS[fault.protocol] if isinstance(fault, ServerFault) else fault.units
+        for unit in units:  # the host may run any of them
             parameters = {"changes": [StopUnitStep(unit=unit).model_dump()]}
             asked = planned(request, fault=fault.name, target=fault.target, parameters=parameters)
             assert answer("consent", asked).refusal is None, (name, unit)

@@ -170,8 +170,8 @@ def test_deadman_does_not_fire_while_the_drill_holds_a_fault_for_five_minutes(
 def test_fault_is_not_injected_when_the_deadman_fired_while_blackstart_was_suspended(
     tmp_path: Path,
 ) -> None:
-    """Suspended between arming (second 7.5) and the command (8.0): exit 75."""
-    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(8.0, 100.0)))
+    """Suspended between arming (second 8.0) and the command (8.5): exit 75."""
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(suspended=(8.5, 100.0)))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-block"), hold_s=30.0) == "unproven"
     assert list(world.fired) == ["one"]
@@ -226,7 +226,7 @@ def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_
     tmp_path: Path,
 ) -> None:
     """The NAS answers its clients, and the harness has not seen it hold since it was away."""
-    world = SimulatedSiteState(shared_site(), SimulatedFailures(partitions={"nas1": (9.7, 129.7)}))
+    world = SimulatedSiteState(shared_site(), SimulatedFailures(partitions={"nas1": (10.2, 130.2)}))
     harness = Harness(tmp_path, world)
     assert harness.run(fault_of("nas-stop")) == "unproven"
     judged = [it.data for it in harness.journal().of("judgement") if it.data["verdict"] != "pass"]

@@ -3,8 +3,8 @@
 import os
 import re
 from contextlib import contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from types import SimpleNamespace
 
 import pytest
 
@@ -20,8 +20,10 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Refusal, Unproven, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.faults.deadman import FIRED
+from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.summary import write_summary
 from tests.support.copies.twin_host import LocalStreams, wait_until
+from tests.support.sites.simulated import site_of
 from tests.unit.copies.twin.frozen.storage import (
     EXTENT,
     HOST,
@@ -239,14 +241,12 @@ def test_unconfirmed_snapshot_removal_stays_an_open_fault_until_recover_removes_
     nas.failing.clear()
     with expect_live_disks(nas, "an earlier fault is not confirmed reverted"):
         assert nas.snapshot.exists()
-    site = SimpleNamespace(
-        inventory=inventory_with(),
+    site = replace(
+        site_of(SimulatedSiteState(inventory_with())),
         runner=nas,
         clock=SystemClock(),
         deadmen=DeadManTimerDriver(nas),
-        made_at=0,
-        monitors=None,
-        qualified_name=inventory_with().site,
+        simulated=False,
     )
     (recovered,) = LeftoverFaultReverter(site, nas.drills, nas.state, print).run()
     write_summary(recovered.fault.journal.parent)
