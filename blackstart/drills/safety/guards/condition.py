@@ -26,7 +26,7 @@ from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_U
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services, without_probed_services
 from blackstart.model.outages.impact import OperationImpact, SimpleDisruptiveOperation, impact
-from blackstart.model.outages.subjects import mounts_to_probe, subject, subjects_on
+from blackstart.model.outages.subjects import mounts_to_probe, subject, subjects_at
 from blackstart.model.site.without_ssh import (
     is_nas_without_login,
     node_names_and_address,
@@ -214,7 +214,7 @@ def _failed_probes(request: SafetyGuardContext, nodes: tuple[str, ...]) -> list[
     """
     inventory = request.site.inventory
     subjects = [subject("node", name) for name in nodes]
-    served = (name for node in nodes for name in subjects_on(inventory, node))
+    served = (name for node in nodes for name in subjects_at(inventory, node))
     subjects += (name for name in served if name.startswith(("dns/", "service/")))
     problems = probe_problems(probe_once(request.site, subjects))
     return [problem.text for problem in problems if problem.effect is PreconditionSeverity.BLOCKS]

@@ -52,7 +52,7 @@ class NoLoginGuard:
         if not hosts:
             return None
         return SafetyGuardApproval(
-            f"nothing that cannot be judged is known to depend on {', '.join(hosts)}"
+            f"no storage, unreadable guest or needed vote is known on {', '.join(hosts)}"
         )
 
 

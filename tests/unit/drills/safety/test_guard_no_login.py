@@ -93,7 +93,7 @@ def with_probe_results(request, results):
 )
 def test_failed_probe_of_a_node_without_a_login_refuses(tmp_path, monkeypatch, results, problem):
     monkeypatch.setattr("blackstart.observe.probes.runner.RETRY_PAUSES_S", (0.0,))
-    services = {"admin": {"tcp": "10.0.0.1:443", "host": "router"}}
+    services = {"admin": {"tcp": "10.0.0.1:443"}}
     request = request_with(tmp_path, {"router": ROUTER}, services=services)
     result = answer("healthy", with_probe_results(request, results))
     assert problem in result.refusal if problem else result.refusal is None
