@@ -59,7 +59,7 @@ def describe_evidence(
 def _runs_pods_with_volumes(
     inventory: Inventory, client: str, baselines: Mapping[str, HostState]
 ) -> bool:
-    """Return whether a compared pod on a client has a volume that is no directory of that node."""
+    """Return whether a compared pod on a client has a volume that is not a local directory."""
     address = str((inventory.nodes.get(client) or inventory.guests[client]).address)
     for cluster in clusters_in(*baselines.values()):
         nodes = {name for name, node in cluster.nodes.items() if address in node.addresses}
