@@ -6,9 +6,9 @@ kubelet has inspected them.
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 
+from blackstart.drivers.time import Deadline, SystemClock, poll_until
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState, Pod
 from blackstart.observe.hoststate.kubernetes.probe.api import KubernetesApi
 from blackstart.pace import paced
@@ -34,18 +34,19 @@ class KubeletHeartbeats:
 
     def find_silent(self, baseline: KubernetesState) -> list[str]:
         """Return the silent nodes. The first call waits for a renewal. Raises ``OSError``."""
-        deadline = time.monotonic()
+        timeout_s = 0.0
         if baseline is not self._baseline:
             self._first = self.read()
             self._baseline = baseline
-            deadline += RENEWAL_S
+            timeout_s = RENEWAL_S
         awaited = [name for name, node in baseline.nodes.items() if node.is_ready]
-        while True:
+
+        def read_silent() -> list[str]:
             unchanged = dict(self.read().items() & self._first.items())
-            silent = [name for name in awaited if name in unchanged]
-            if not silent or time.monotonic() >= deadline:
-                return silent
-            time.sleep(POLL_S)
+            return [name for name in awaited if name in unchanged]
+
+        deadline = Deadline.after(SystemClock(), timeout_s)
+        return poll_until(deadline, read_silent, lambda silent: not silent, poll_s=POLL_S)
 
 
 def mark_stale_pods(before: KubernetesState, now: KubernetesState) -> KubernetesState:
