@@ -1,7 +1,7 @@
 """Memory runs short: does what is killed recover fully, and does everything else survive?
 
 On a hypervisor, a runaway process can use up memory until the OOM killer kills the biggest process,
-a guest. Nothing restarts such a guest, so the drill's undo starts it, and the report says so.
+a guest. Only high availability restarts it; otherwise the undo does, and the report says so.
 On a host without guests the kernel kills a service or container, which must return by itself.
 ``test_oom_kill`` has it kill each service in the consent's ``units:`` in turn
 (docs/how-to/memory.md).

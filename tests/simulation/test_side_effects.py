@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from unittest.mock import Mock
 
 import pytest
 
+from blackstart.drills.engine import fault_proofs
+from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.faults.base import FaultConfirmation, FaultReversibility
 from blackstart.drills.faults.service_base import ServiceFault
 from blackstart.model.faults.changes import StopUnitStep
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
@@ -84,3 +89,31 @@ def test_nothing_is_injected_or_started_if_a_container_stopped_after_the_plan(ha
     assert "the container web has stopped already" in " ".join(harness.watcher.notes)
     assert "fault.injecting" not in harness.steps()
     assert (engine.starts, harness.open()) == ([], ())
+
+
+@pytest.mark.parametrize(("is_restarting", "verdict"), [(False, "fail"), (True, "pass")])
+def test_target_that_needs_a_second_start_fails_unless_systemd_would_retry(
+    harness, engine, is_restarting, verdict
+):
+    systemctl = engine.root / "bin/systemctl"
+    state = "auto-restart" if is_restarting else "failed"
+    first_start_fails = f"""
+start*) [ -e tried ] || {{ : >tried; exit 1; }}; start ;;
+show*SubState*) [ ! -e tried ] || echo {state} ;;"""
+    systemctl.write_text(systemctl.read_text().replace("\nstart*) start ;;", first_start_fails))
+    assert harness.run(EngineStop(engine, ("docker.service",))) == verdict
+    assert "the undo has restarted docker.service" in harness.watcher.notes
+    assert harness.open() == ()
+
+
+@pytest.mark.parametrize(
+    "error", [KeyboardInterrupt(), DrillAborted(EngineVerdictReason.HALTED, "lab", "halted")]
+)
+def test_interruption_of_the_judgement_restores_everything_at_once(
+    harness, engine, monkeypatch, error
+):
+    monkeypatch.setattr(fault_proofs, "prove_side_effects_ended", Mock(side_effect=error))
+    with suppress(KeyboardInterrupt):
+        harness.run(EngineStop(engine, ("docker.service", "web")))
+    assert harness.verdict() == "unproven"
+    assert (engine.starts, harness.open()) == (["docker.service", "web"], ())

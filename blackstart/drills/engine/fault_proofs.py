@@ -21,9 +21,11 @@ from blackstart.drills.faults.base import (
     SupportsActiveFaultCheck,
     UnobservedFaultResult,
 )
+from blackstart.drills.faults.oom_return import UnsupervisedGuestsResult
 from blackstart.drills.faults.power_loss import PowerCutConfirmation
 from blackstart.drills.faults.restore.judge import (
     FailedRecoveryResult,
+    log_advice,
     prove_side_effects_ended,
     side_effects,
 )
@@ -34,6 +36,8 @@ from blackstart.model.results.verdict import Judgement, Verdict
 
 class FaultProofRecorder(DrillComponent):
     """Obtains and journals the proofs of a drill's first fault."""
+
+    _guests_to_start: tuple[str, ...] = ()
 
     def record_effect(self, proof: FaultConfirmation) -> None:
         """Record the result of ``Fault.prove_active``."""
@@ -100,27 +104,46 @@ class FaultProofRecorder(DrillComponent):
         partial_plan = replace(drill.plan, undo=steps)
         rollback.send(partial_plan, drill.fault)
         self.log.waiting("waiting for the service to start, and for what stopped with it to follow")
-        if drill.fault.prove_reverted(self.site, partial_plan).holds:
-            with drill.clock.watching_abort_conditions(drill.abort_if_halted):
+        with drill.clock.watching_abort_conditions(drill.abort_if_halted):
+            if drill.fault.prove_reverted(self.site, partial_plan).holds:
                 self._record_healing(prove_side_effects_ended(self.site, drill.plan))
+
+    def judge_repairs(self, rollback: FaultRollbackRunner) -> None:
+        """Report what the undo has started, and fail a drill that would pass because of that."""
+        rollback.report_started(self._guests_to_start)
+        self._guests_to_start = ()
+        if self.log.has_problem:
+            return
+        for service in rollback.repairs:
+            reason = (
+                f"{service.label} was down with no restart pending, and runs only because the undo "
+                "started it again"
+            )
+            self._record_service_failure(service.key, reason, log_advice(service))
 
     def _record_healing(self, proof: FaultConfirmation) -> None:
         target = self.drill.fault.target
         self.log.note(proof.detail)
-        if isinstance(proof, UnobservedFaultResult):
+        if isinstance(proof, UnsupervisedGuestsResult):
+            self._guests_to_start = proof.guests
+            self.log.notice(proof.advice)
+        elif isinstance(proof, UnobservedFaultResult):
             self.log.record_unproven(EngineVerdictReason.NOT_RECOVERED, target, proof.detail)
         elif isinstance(proof, FailedRecoveryResult):
             for key, reason in proof.causes.items():
-                self.log.record_judgement(
-                    Judgement(
-                        name=EngineVerdictReason.NOT_HEALED,
-                        target=target,
-                        verdict=Verdict.FAIL,
-                        reason=reason,
-                        evidence=(f"{AFFECTED}: {key}",),
-                        path=service_path(target, key),
-                    ).with_fix(proof.fixes.get(key, ""))
-                )
+                self._record_service_failure(key, reason, proof.fixes.get(key, ""))
         elif not proof.holds:
             reason = f"the target did not recover by itself: {proof.detail}"
             self.log.record_failure(EngineVerdictReason.NOT_HEALED, target, reason)
+
+    def _record_service_failure(self, key: str, reason: str, fix: str) -> None:
+        target = self.drill.fault.target
+        judgement = Judgement(
+            name=EngineVerdictReason.NOT_HEALED,
+            target=target,
+            verdict=Verdict.FAIL,
+            reason=reason,
+            evidence=(f"{AFFECTED}: {key}",),
+            path=service_path(target, key),
+        )
+        self.log.record_judgement(judgement.with_fix(fix))

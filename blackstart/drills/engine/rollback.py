@@ -7,9 +7,9 @@ undo is confirmed *and* its dead-man timer is fully removed; until then further 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from blackstart.drills.faults.base import (
@@ -21,9 +21,10 @@ from blackstart.drills.faults.base import (
 from blackstart.drills.faults.daemons import confirm_snap_daemons
 from blackstart.drills.faults.dhcp_return import confirm_dhcp_servers
 from blackstart.drills.faults.planned_undo import undo_host
-from blackstart.drills.faults.restore.judge import side_effects
-from blackstart.drills.faults.restore.status import describe_started
+from blackstart.drills.faults.restore.judge import expected_starts, find_repairs
+from blackstart.drills.faults.restore.status import read_started
 from blackstart.drills.faults.restore.steps import restore_steps
+from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drills.safety.open_faults import CLOSED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
@@ -43,11 +44,15 @@ class JournalWriter(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class FaultRollbackRunner:
-    """Reverts the fault of one plan, and records every step."""
+    """Reverts the fault of one plan, and records every step.
+
+    ``repairs`` collects the started services that the real event would have left down.
+    """
 
     site: SiteDrivers
     journal: JournalWriter
     note: Callable[[str], None]
+    repairs: list[ServiceReference] = field(default_factory=list)
 
     def revert(self, plan: FaultPlan, reverter: FaultReverterProtocol) -> FaultConfirmation:
         """Send the undo, confirm that it worked, and close the fault."""
@@ -102,24 +107,30 @@ class FaultRollbackRunner:
                     )
                 )
         self._try_show(last.detail)
-        self._report_started(plan)
+        self._report_repairs(plan)
         if not last.holds:
             self._try_write("fault.revert-unproven", **names, reason=last.detail)
             return last
         self._try_write("fault.revert-proven", **names, proof=last.detail)
         return self.disarm_and_close(plan, "reverted")
 
-    def _report_started(self, plan: FaultPlan) -> None:
+    def _report_repairs(self, plan: FaultPlan) -> None:
         """Name the services that should have returned by themselves, and that the undo started."""
-        is_expected = plan.fault == "service-stop"
-        steps = side_effects(plan) if is_expected else restore_steps(plan.undo)
-        if started := describe_started(self.site, undo_host(plan), steps):
-            self._try_write(RESTORED, services=started)
-            self._try_show(
-                ProgressMessage(
-                    f"the undo has restarted {', '.join(started)}", ProgressMessageKind.NOTICE
-                )
-            )
+        started = read_started(self.site, undo_host(plan), restore_steps(plan.undo))
+        self.repairs.extend(find_repairs(plan, started))
+        labels = (
+            status.step.label
+            for status in started
+            if status.attempts > expected_starts(plan, status.step)
+        )
+        self.report_started(dict.fromkeys(labels))
+
+    def report_started(self, labels: Collection[str]) -> None:
+        """Journal and display that the undo has started these services or guests."""
+        if labels:
+            self._try_write(RESTORED, services=[*labels])
+            text = f"the undo has restarted {', '.join(labels)}"
+            self._try_show(ProgressMessage(text, ProgressMessageKind.NOTICE))
 
     def _check_reverted(
         self, plan: FaultPlan, reverter: FaultReverterProtocol, undo_error: str

@@ -294,6 +294,7 @@ class DrillExecutor(DrillComponent):
         drill.reverted_at = self._clock.monotonic()
         if not proof.holds:
             self.log.record_unreverted(plan.target, proof.detail)
+        self._proofs.judge_repairs(rollback)
 
     def _send_undo(self, rollback: FaultRollbackRunner) -> str:
         """Send the first fault's undo, journal its downtime, and return the undo's error if any."""

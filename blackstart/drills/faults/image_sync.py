@@ -27,6 +27,7 @@ from blackstart.drills.faults.memory_readings import (
     start_actions_for_running_guests,
 )
 from blackstart.drills.faults.on_host import require_deadman
+from blackstart.drills.faults.oom_return import prove_victims_returned
 from blackstart.drills.faults.oom_victims import read_workloads
 from blackstart.drills.faults.planned_undo import UndoStepReverter
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
@@ -172,6 +173,10 @@ class MaasImageSyncFault(UndoStepReverter):
         if fresh:
             return True, f"these MAAS images have become incomplete: {', '.join(fresh)}"
         return False, "MAAS reports no image import"
+
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Wait for whatever the OOM killer has killed to return, before the undo starts it."""
+        return prove_victims_returned(site, plan)
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Start what was killed and stop the import. Raises ``DriverError`` if a start fails.

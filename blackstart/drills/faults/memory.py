@@ -50,6 +50,7 @@ from blackstart.drills.faults.oom_restart import (
     describe_missing,
     read_missing,
 )
+from blackstart.drills.faults.oom_return import prove_victims_returned
 from blackstart.drills.faults.oom_victims import (
     StartKilledServicesStep,
     read_workloads,
@@ -219,6 +220,14 @@ class GuestOomFault(_FillUntilOomFault):
 
         return poll_until_proven(site, check_guest_killed, bound_s=bound_s, host=self.target)
 
+    def prove_healed(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Free the memory, and wait for the killed guests to return before the undo starts them."""
+        return prove_victims_returned(site, plan)
+
+    def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Confirm nothing more: a kill cannot be undone early."""
+        return FaultConfirmation(True, "the kernel's log has the kill")
+
     def _is_killed_guest_down(
         self, site: SiteDrivers, plan: FaultPlan, kill: OomKillRecord
     ) -> bool:
@@ -238,8 +247,8 @@ class GuestOomFault(_FillUntilOomFault):
         )
         return FaultConfirmation(
             True,
-            f"the kernel of {self.target} killed {guests}, which stays down until the drill "
-            f"starts it: {taken[0].line}; no other guest or service was tested",
+            f"the kernel of {self.target} killed {guests}: {taken[0].line}; no other guest or "
+            "service was tested",
         )
 
 

@@ -32,8 +32,11 @@ from blackstart.drills.faults.nas_clients import (
 from blackstart.drills.faults.nas_exports import NfsUnexportStep, export_path
 from blackstart.drills.faults.nas_ports import BLOCKED_PORTS, BlockTcpPortStep
 from blackstart.drills.faults.on_host import HostFault
+from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
+from blackstart.model.faults.changes import undo_of
 from blackstart.model.faults.parameters import PROTOCOLS, Value
 from blackstart.model.faults.steps import Answers, Export, FaultStep
 from blackstart.model.faults.strength import FaultParameterRequirement, RealisticFaultCriteria
@@ -147,9 +150,8 @@ class NasFault(HostFault):
 
     def _confirm_changes(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm on the changed host that none of the fault's changes has been undone."""
-        undone = [
-            action.kind for action in plan.undo if self.command_succeeds(site, action.proof())
-        ]
+        actions = undo_of(changes_of(plan))
+        undone = [action.kind for action in actions if self.command_succeeds(site, action.proof())]
         if undone:
             return FaultConfirmation(
                 False, f"{self.target}: the fault was undone early: {', '.join(undone)}"
@@ -306,6 +308,11 @@ class NasStopFault(NasOutageFault):
         if "smb" in self.protocols:
             steps += nas_servers.smb_stop_steps(site, self.target)
         return tuple(dict.fromkeys(steps))
+
+    def plan(self, site: SiteDrivers) -> FaultPlan:
+        """Plan the stop. What stops with the servers must return without the undo."""
+        plan = super().plan(site)
+        return with_side_effects(site, plan, nas_servers.server_units(plan))
 
     def _require_persistent_exports(self, site: SiteDrivers) -> None:
         shown = self._read_lines(site, DECLARED)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
 from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import SiteDrivers
@@ -47,6 +48,11 @@ def nfs_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnitStep, ...]:
             "nas-block, which does not need one"
         )
     return stop_steps_for_unit(site, host, active[0])
+
+
+def server_units(plan: FaultPlan) -> list[str]:
+    """Return the file servers among the units that a plan stops."""
+    return [unit for unit in (*NFS_UNITS, *SMB_UNITS) if unit in plan.stopped_units]
 
 
 def smb_stop_steps(site: SiteDrivers, host: str) -> tuple[StopUnitStep, ...]:

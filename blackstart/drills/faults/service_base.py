@@ -10,9 +10,7 @@ from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.observe.services import names
-
-_NETWORK = f"{names.PROTECTED[names.NETWORK]}|{names.PROTECTED[names.TUNNEL]}"
+from blackstart.observe.services.network import may_cut_network
 
 
 @dataclass(frozen=True, eq=False)
@@ -37,7 +35,11 @@ class ServiceFault(HostFault):
         if self.served_protocols:
             plan = plan.with_parameters({SERVED_PROTOCOLS: [*self.served_protocols]})
             plan = plan.with_notice(self.choice_notice)
-        return with_side_effects(site, plan)
+        return with_side_effects(site, plan, self.stopped_units(site))
+
+    def stopped_units(self, site: SiteDrivers) -> tuple[str, ...]:
+        """Return the units that the real event stops and starts. Raises ``DriverError``."""
+        return ()
 
 
 class SingleServiceFault(ServiceFault):
@@ -51,7 +53,8 @@ class SingleServiceFault(ServiceFault):
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with its service. Raises ``DriverError``."""
         plan = super().plan(site)
-        stopped = (key.rpartition(" ")[2] for key in plan.stopped_services)
-        cuts_network = names.matches(_NETWORK, (self.service.name, *stopped))
         plan = plan.with_parameters({SERVICE: self.service.as_parameter()})
-        return replace(plan, needs_out_of_band=plan.needs_out_of_band or cuts_network)
+        if plan.needs_out_of_band:
+            return plan
+        cuts_network = may_cut_network(site, self.target, plan.stopped_services)
+        return replace(plan, needs_out_of_band=cuts_network)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from blackstart.drills.faults.base import (
+    Fault,
     FaultConfirmation,
     FaultPlan,
     FaultReversibility,
@@ -18,6 +19,11 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drills.faults.service import first_restartable_unit
 from blackstart.drills.faults.service_base import ServiceFault
+from blackstart.drills.faults.service_daemon import (
+    EFFECT_S,
+    DaemonKillFault,
+    find_unit_without_main_process,
+)
 from blackstart.drills.faults.unit_steps import SystemdUnitFaultStep, kill_command
 from blackstart.drills.faults.units import (
     find_dependent_units,
@@ -30,8 +36,6 @@ from blackstart.errors import scenario_error
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
-
-EFFECT_S = paced(30.0)
 
 
 class KillMainProcessStep(SystemdUnitFaultStep):
@@ -61,6 +65,16 @@ class ServiceKillFault(ServiceFault):
     within_s: float
     name: str = "service-kill"
     reversibility: FaultReversibility = field(default=FaultReversibility.SELF_HEALING, init=False)
+
+    def adapt_to_target(self, site: SiteDrivers) -> Fault:
+        """Return the fault that kills the daemon instead, if the unit has no main process."""
+        if not site.lists_services:
+            return self
+        unit = find_unit_without_main_process(site, self.target, self.units)
+        return self._daemon_fault(unit) if unit else self
+
+    def _daemon_fault(self, unit: str) -> Fault:
+        return DaemonKillFault(self.target, (unit,), self.within_s)
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill step. Raises ``Rejected`` if the unit could not be stopped safely."""

@@ -49,6 +49,10 @@ class ServiceStopFault(ServiceFault):
         held = [] if self._edited_units(site) else main
         return (*dict.fromkeys(stops), *(BlockUnitStartStep(unit=unit) for unit in held))
 
+    def stopped_units(self, site: SiteDrivers) -> tuple[str, ...]:
+        """Return the units of the service; a simulated host has no dependents to judge."""
+        return find_service_units(site, self.target, self.units) if site.lists_services else ()
+
     def _edited_units(self, site: SiteDrivers) -> list[str]:
         return self.read(site, LIST_EDITED_UNITS).split()
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
+from blackstart.drills.faults.base import Fault, FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import ServiceRestartFault, first_restartable_unit
 from blackstart.drills.faults.service_base import SingleServiceFault
-from blackstart.drills.faults.service_kill import EFFECT_S, ServiceKillFault
+from blackstart.drills.faults.service_daemon import EFFECT_S, DaemonKillFault
+from blackstart.drills.faults.service_kill import ServiceKillFault
 from blackstart.drills.faults.service_stop import ServiceStopFault
 from blackstart.drills.faults.unit_steps import (
     KillUnitStep,
@@ -91,12 +92,20 @@ class UnitStopFault(_UnitFault, ServiceStopFault):
 
 
 @dataclass(frozen=True)
+class UnitDaemonKillFault(_UnitFault, DaemonKillFault):
+    """Kill the daemon of a unit that has no main process."""
+
+
+@dataclass(frozen=True)
 class UnitKillFault(_UnitFault, ServiceKillFault):
     """Kill a unit's main process. A new one must run, also if the unit stays active without."""
 
     def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
         """Return the kill. Raises ``Rejected`` if a dependent could not be started again."""
         return (KillUnitStep(unit=self.units[0], along=_dependents(site, self.target, self.units)),)
+
+    def _daemon_fault(self, unit: str) -> Fault:
+        return UnitDaemonKillFault(self.target, (unit,), self.within_s)
 
     def _has_process(self, site: SiteDrivers) -> bool:
         return self.command_succeeds(site, StartMainProcessStep(unit=self.units[0]).proof())

@@ -63,13 +63,15 @@ class StartMainProcessStep(UndoStep):
 
     def command(self) -> str:
         """Return the command that starts the process; a slow start continues in the background."""
-        start = self._start(f"timeout --foreground {PATIENCE_S} ")
+        start = self.restart_command()
         return f"{self.proof()} || {self.under_way()} || {start} || {self.under_way()}"
 
     def by_hand(self) -> str:
-        return f"{self.proof()} || {self._start('')}"
+        return f"{self.proof()} || {self.restart_command(in_background=False)}"
 
-    def _start(self, prefix: str) -> str:
+    def restart_command(self, *, in_background: bool = True) -> str:
+        """Return the command that restarts the unit, even if it has reached its start limit."""
+        prefix = f"timeout --foreground {PATIENCE_S} " if in_background else ""
         reset = f"systemctl reset-failed {unit_argument(self.unit)} 2>/dev/null"
         return f"{{ {reset}; {prefix}systemctl restart {unit_argument(self.unit)}; }}"
 

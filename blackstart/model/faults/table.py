@@ -231,6 +231,10 @@ SHIPPED: Mapping[str, FaultKind] = {
     "service-kill": FaultKind(
         _HOST,
         module="blackstart.drills.faults.service_kill",
+        steps=(
+            "blackstart.drills.faults.daemon_steps:KillDaemonStep",
+            "blackstart.drills.faults.daemon_steps:StartDaemonStep",
+        ),
         may_lose_data=True,
         parameters=(UNITS,),
     ),

@@ -36,6 +36,7 @@ class StateComparisonOptions:
         labels: How messages refer to the earlier and the later state.
         fault: The drill's fault, if one lies between the states.
         interrupted_jobs: The services of timers that an unclean stop cut off.
+        recent_drills: How many seconds before the later state each earlier drill began and ended.
     """
 
     isolated: bool = False
@@ -49,6 +50,7 @@ class StateComparisonOptions:
     fault: FaultWindow | None = None
     interrupted_jobs: tuple[str, ...] = ()
     nodes: Mapping[str, str] = field(default_factory=dict, hash=False)
+    recent_drills: tuple[tuple[float, float], ...] = ()
 
 
 @dataclass

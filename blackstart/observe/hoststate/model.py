@@ -125,6 +125,7 @@ class SystemdUnit(Record):
     ``restart`` is a service's ``Restart=``. ``interval`` is the period of a timer that counts only
     from the last run of its service. A service ``has_side_effects`` if its failure or restart
     affects another unit or the host. One that ``starts_last`` is ordered after graphical.target.
+    ``restart_gap_s`` is the usual time between its latest automatic restarts.
     """
 
     active: str
@@ -152,6 +153,7 @@ class SystemdUnit(Record):
     restart: str = ""
     has_side_effects: bool = False
     starts_last: bool = False
+    restart_gap_s: int | None = None
 
     @property
     def is_up(self) -> bool:

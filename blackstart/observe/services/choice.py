@@ -134,8 +134,8 @@ def find_obstacle(service: HostService, fault: str) -> str | None:
         return REMOVED
     if service.name.startswith("blackstart-"):
         return names.SYSTEM
-    if _kills(fault) and not (service.has_main_process if fault == KILL else service.programs):
-        return "no main process" if service.programs else NO_PROCESS
+    if _kills(fault) and not (service.programs or (fault == KILL and service.has_main_process)):
+        return NO_PROCESS
     if _kills(fault) and service.starts_on_demand:
         return "starts on demand"
     if not _kills(fault) and service.refuses_stop:
@@ -158,6 +158,7 @@ def why_omitted(
     if reason := why_excluded(services, service, excluded):
         return reason
     reasons = {
+        "no main process": fault == KILL and not service.has_main_process,
         "Podman container without a unit": service.manager == "podman",
         UNIDENTIFIED: service.has_unknown_container or not service.programs,
         "oneshot": service.is_oneshot,

@@ -113,4 +113,5 @@ def describe_container(
         is_privileged=container.is_privileged,
         controller=next(controllers, ""),
         administers_network=is_admin and container.network_mode == "host",
+        uses_host_network=container.network_mode == "host",
     )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from blackstart.model.faults.service_target import service_key
 from blackstart.observe.services import names
@@ -36,6 +36,29 @@ def taken_along(
         if is_engine and (worst_case or not _has_known_containers(services, current)):
             further += (other.key for other in services.by_key.values() if _needs_engine(other))
         waiting += (name for name in dict.fromkeys(further) if name not in waiting)
+
+
+def left_stopped_by(services: HostServices, targets: Collection[HostService]) -> set[HostService]:
+    """Return the dependents that a stop of the targets ends, and their start need not bring back.
+
+    That omits the targets' own sockets and timers, and a service that the next request would start.
+    """
+    keys = [target.key for target in targets]
+    for key in keys:  # grows during the loop
+        if service := services.by_key.get(key):
+            keys += (name for name in service.dependents if name not in keys)
+    spared = {key for target in targets for key in (target.key, *target.triggers)}
+    stopped = {*keys} - spared
+
+    def starts_on_request(service: HostService) -> bool:
+        sockets = (services.by_key.get(key) for key in {*service.triggers} - stopped)
+        listens = any(
+            unit and unit.is_running and unit.name.endswith(".socket") for unit in sockets
+        )
+        return listens and not any(taken_along(services, service))
+
+    dependents = filter(None, map(services.by_key.get, stopped))
+    return {service for service in dependents if not starts_on_request(service)}
 
 
 def _has_known_containers(services: HostServices, unit: HostService) -> bool:

@@ -41,6 +41,7 @@ class HostService:
         hosts_guests: Whether its cgroup contains a guest or pod.
         has_unknown_container: Whether it runs a container that could not be identified.
         administers_network: Whether the container may configure the host's own interfaces.
+        uses_host_network: Whether the container is in the host's network namespace.
     """
 
     name: str
@@ -69,6 +70,7 @@ class HostService:
     hosts_guests: bool = False
     has_unknown_container: bool = False
     administers_network: bool = False
+    uses_host_network: bool = False
     pids: frozenset[str] = field(default=frozenset(), compare=False)
 
     @property

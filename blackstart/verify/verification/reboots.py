@@ -47,6 +47,7 @@ from blackstart.verify.verification.previous_boot import (
     read_change_times,
     read_previous_boot,
 )
+from blackstart.verify.verification.recent_drills import recent_drills
 from blackstart.verify.verification.removals import with_side_effects
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stored_states import (
@@ -138,6 +139,7 @@ class _BaselineComparer:
         host = self.observer.reader.host
         now = datetime.now(UTC)
         rules = rules_for(inventory, host, self.observer.peers)
+        rules = replace(rules, recent_drills=recent_drills(inventory.site, now.timestamp()))
         result = assess(
             host,
             self.baseline.snapshot.state,

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import (
     FaultConfirmation,
     FaultPlan,
+    FaultReversibility,
     FinalFaultConfirmation,
     UnobservedFaultResult,
     poll_until_proven,
@@ -16,9 +18,15 @@ from blackstart.drills.faults.container_steps import RestoreContainerStep
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.restore.status import READ_TIMEOUT_S, RestoreStepStatus, read_statuses
 from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_steps
+from blackstart.drills.faults.service_reference import ServiceReference
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
+from blackstart.linux.systemd import quote_units
+from blackstart.model.faults.table import kind_of
+from blackstart.model.faults.undo import StartUnitStep
+from blackstart.model.hosts.service_units import MAAS_AGENT, MAAS_DHCP
 from blackstart.model.repairs.containers import set_restart_policy
+from blackstart.model.results.fixes import Fix
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
@@ -38,6 +46,23 @@ class FailedRecoveryResult(FaultConfirmation):
 def side_effects(plan: FaultPlan) -> list[RestoreServiceStep]:
     """Return the steps for the services that must return without the undo."""
     return [step for step in restore_steps(plan.undo) if step.is_side_effect]
+
+
+def expected_starts(plan: FaultPlan, step: RestoreServiceStep) -> int:
+    """Return how often the real event would start a service: a stop ends with one start."""
+    is_stop = plan.reversibility is FaultReversibility.REVERSIBLE and not kind_of(plan.fault).kills
+    return 1 if is_stop and not step.is_side_effect else 0
+
+
+def find_repairs(plan: FaultPlan, started: Iterable[RestoreStepStatus]) -> list[ServiceReference]:
+    """Return the services that run again, but that the real event would have left down."""
+    return [
+        status.step.service
+        for status in started
+        if status.step.service and status.needed_attempt > expected_starts(plan, status.step)
+        # MAAS starts these again if they fail while its region controller is still starting.
+        if status.step.service.name not in (MAAS_AGENT, *MAAS_DHCP)
+    ]
 
 
 def require_still_running(site: SiteDrivers, plan: FaultPlan) -> None:
@@ -83,8 +108,30 @@ def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> FaultConfirm
         elif step.service:
             problem, fix = _describe(site, host, status)
             causes[step.service.key] = f"{problem}, and did not recover by itself"
-            fixes[step.service.key] = fix
+            fixes[step.service.key] = fix or _dependency_advice(plan, step)
     return FailedRecoveryResult(False, f"{host}: {'; '.join(causes.values())}", causes, fixes)
+
+
+def log_advice(service: ServiceReference) -> str:
+    """Return the command that shows why a service was down."""
+    if service.manager == "systemd":
+        return Fix.advice("", f"journalctl -n 50 --no-pager -u {shlex.quote(service.name)}")
+    return Fix.advice("", f"{service.manager} logs --tail 50 {shlex.quote(service.name)}")
+
+
+def _dependency_advice(plan: FaultPlan, step: RestoreServiceStep) -> str:
+    """Return how a unit that a stop has taken along could return with its requirement."""
+    required = [other.name for other in step.requires if other.name.endswith(".service")]
+    is_stop = plan.reversibility is FaultReversibility.REVERSIBLE
+    if not (is_stop and required and isinstance(step.step, StartUnitStep)):
+        return ""
+    unit = step.step.unit
+    return Fix.advice(
+        f"systemd stops {unit} with {required[0]}, but does not start it again; either replace its "
+        f"Requires=, BindsTo= or PartOf= with Wants=, or give {required[0]} Upholds={unit} "
+        "(systemd 249 or later)",
+        f"systemctl cat {quote_units(unit)}",
+    )
 
 
 def _succeeds(site: SiteDrivers, host: str, test: str) -> bool:

@@ -15,6 +15,7 @@ from blackstart.drills.faults.base import (
     manual_command,
 )
 from blackstart.drills.faults.container_steps import RestoreContainerStep, StartContainerStep
+from blackstart.drills.faults.daemon_steps import StartDaemonStep
 from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServicesStep
 from blackstart.drills.faults.restore.roles import find_role_conflict, read_roles
@@ -28,14 +29,22 @@ from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.undo import ENGINE_UNITS, StartUnitStep
 from blackstart.observe.services.collect import services_of
-from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
+from blackstart.observe.services.effects import (
+    left_stopped_by,
+    stopped_wants,
+    taken_along,
+    why_not_restorable,
+)
 from blackstart.observe.services.model import HostService, HostServices, key_of
 
 
-def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
+def with_side_effects(
+    site: SiteDrivers, plan: FaultPlan, stopped_units: Collection[str] = ()
+) -> FaultPlan:
     """Add to a plan what goes down with the services that its undo starts.
 
-    Raises ``DriverError`` if the host's services cannot be read.
+    ``stopped_units`` are the units that the real event would stop and start. Their dependents are
+    side effects too. Raises ``DriverError`` if the host's services cannot be read.
     """
     if not site.lists_services:
         return plan
@@ -52,6 +61,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
     }
     restored = [service for service in requirements if service not in obstacles]
     roles = read_roles(site, services.host, restored)
+    dependents = left_stopped_by(services, [_find(services, unit) for unit in stopped_units])
     steps = [
         RestoreServiceStep(
             step=planned.get(service) or _start_step(services, service),
@@ -59,7 +69,7 @@ def with_side_effects(site: SiteDrivers, plan: FaultPlan) -> FaultPlan:
             requires=tuple(_reference(item) for item in requirements[service] if item in restored),
             roles=roles.get(service.key, ()),
             controller=service.controller,
-            is_side_effect=service not in planned,
+            is_side_effect=service not in planned or service in dependents,
         )
         for service in restored
     ]
@@ -153,7 +163,7 @@ def _only(restart: RestartKilledServicesStep, keys: Collection[str]) -> RestartK
 
 def _started_key(step: UndoStep) -> str:
     """Return the key of the service that an undo step starts, or an empty string."""
-    if isinstance(step, StartUnitStep | StartMainProcessStep):
+    if isinstance(step, StartUnitStep | StartMainProcessStep | StartDaemonStep):
         return step.unit
     if isinstance(step, StartContainerStep):
         return service_key(step.container, "docker")

@@ -22,11 +22,14 @@ class RestoreStepStatus(NamedTuple):
     """The progress of a step.
 
     ``state`` is ``running``, ``starting``, ``down``, or ``waiting`` for a service that it requires.
+    ``needed_attempt`` is the number of the last attempt at which no restart policy was about to
+    start the service, or 0.
     """
 
     step: RestoreServiceStep
     state: str
     attempts: int
+    needed_attempt: int
 
 
 def read_statuses(
@@ -40,22 +43,22 @@ def read_statuses(
     result = site.runner.run(host, "sh -s", stdin=script, timeout_s=timeout_s)
     try:
         rows = zip(steps, map(str.split, result.stdout.splitlines()), strict=True)
-        return [RestoreStepStatus(step, state, int(attempts)) for step, (state, attempts) in rows]
+        return [
+            RestoreStepStatus(step, state, int(attempts), int(needed_attempt))
+            for step, (state, attempts, needed_attempt) in rows
+        ]
     except ValueError:
         reason = clean(result.stderr)
         raise Rejected(f"{host}: the state of its services could not be read: {reason}") from None
 
 
-def describe_started(
+def read_started(
     site: SiteDrivers, host: str, steps: Sequence[RestoreServiceStep]
-) -> list[str]:
-    """Return the names of the services that run because the undo started them. Does not raise."""
+) -> list[RestoreStepStatus]:
+    """Return the status of each service that runs after the undo started it. Does not raise."""
     with suppress(DriverError):
         statuses = read_statuses(site, host, steps)
-        names = (
-            step.label for step, state, attempts in statuses if attempts and state == "running"
-        )
-        return list(dict.fromkeys(names))
+        return [status for status in statuses if status.attempts and status.state == "running"]
     return []
 
 

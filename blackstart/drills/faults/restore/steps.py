@@ -71,8 +71,8 @@ class RestoreServiceStep(UndoStep):
         return "true" if self.controller else self._script("check")
 
     def status_command(self) -> str:
-        """Return the command that prints the state, and the number of attempts."""
-        return "echo running 0" if self.controller else self._script("status")
+        """Return the command that prints the fields of a ``RestoreStepStatus``."""
+        return "echo running 0 0" if self.controller else self._script("status")
 
     def under_way(self) -> str | None:
         return self.step.under_way()
@@ -90,6 +90,7 @@ class RestoreServiceStep(UndoStep):
             REQUIREMENTS=" && ".join(other.running_test() for other in self.requires) or "true",
             PROOF=self.step.proof(),
             UNDER_WAY=self.under_way() or "false",
+            RESTARTING=self.service.restarting_test() if self.service else "false",
             START=start,
             STABLE_S=STABLE_S,
             PAUSE_S=PAUSE_S,

@@ -7,6 +7,7 @@ record=@RECORD@
 are_requirements_running() { @REQUIREMENTS@; }
 is_running() { @PROOF@; }
 is_starting() { @UNDER_WAY@; }
+is_restarting() { @RESTARTING@; }
 start() { @START@; }
 inspect() {
     read -r now _ </proc/uptime
@@ -23,7 +24,7 @@ inspect() {
 inspect
 case $1 in
 check) [ $state = running ]; exit ;;
-status) echo "$state $attempts"; exit ;;
+status) echo "$state $attempts $(cat "$record.needed" 2>/dev/null || echo 0)"; exit ;;
 esac
 umask 077
 mkdir -p "${record%/*}"
@@ -33,6 +34,7 @@ mkdir -p "${record%/*}"
 # If it was back minutes ago, then the fault is not why it is down now.
 [ -z "$(find "$record.seen" -mmin +3 2>/dev/null)" ] || exit 0
 echo "$((attempts + 1)) $now" >"$record"
+is_restarting </dev/null >/dev/null 2>&1 || echo "$((attempts + 1))" >"$record.needed"
 # A full /run must not prevent the start, so its errors are not redirected to a file.
 error=$(umask 022; start 2>&1 >/dev/null </dev/null)
 printf '%s\n' "$error" >"$record.error"

@@ -38,7 +38,10 @@ class PowerControlGuard:
             problem = self._find_problem(request, host)
             if problem is not None:
                 # Only a network change needs a BMC without taking a node down.
-                cut = f"; a BMC is the only way in if the network of {host} is cut"
+                cut = (
+                    f"; a BMC is the only way in if the network of {host} is cut. If you can reach "
+                    f"its console, pass --waive {self.name}=REASON"
+                )
                 return problem if plan.nodes_down else f"{problem}{cut}"
         return None
 

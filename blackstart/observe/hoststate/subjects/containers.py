@@ -174,7 +174,7 @@ def _check_container_health(
     fix = _log_command("docker", now.name)
     kept = not comparison.rebooted and was.image_id == now.image_id and was.restarts <= now.restarts
     is_habit = ServiceRestartCount(was.restarts, was.age_s, uptime_s(comparison.before)).is_habit
-    span_s = 0.0 if is_habit else observed_s(comparison)
+    span_s = 0.0 if is_habit else observed_s(comparison, now.age_s)
     restarts = ServiceRestartCount(now.restarts - (was.restarts if kept else 0), now.age_s, span_s)
     is_job = is_habit or may_be_stopped(comparison.before, f"container {key}")
     if now.status == "running" and now.age_s is not None and not is_job:

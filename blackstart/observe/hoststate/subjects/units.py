@@ -54,7 +54,13 @@ from blackstart.observe.hoststate.subject import (
     seconds_since,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
+from blackstart.observe.hoststate.subjects.restarts import (
+    RESTARTED,
+    ServiceRestartCount,
+    observed_s,
+    restart_gaps,
+    uptime_s,
+)
 from blackstart.observe.hoststate.timer_jobs import add_failed_job
 
 _SH = ShellScriptFile(__file__)
@@ -138,7 +144,7 @@ def _is_absent(shown: Mapping[str, str]) -> bool:
 
 
 def _parse_unit(
-    shown: Mapping[str, str], clock: _HostTime, last: Collection[str] = ()
+    shown: Mapping[str, str], clock: _HostTime, last: Collection[str], restart_gap_s: int | None
 ) -> SystemdUnit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
@@ -158,6 +164,7 @@ def _parse_unit(
         ),
         listens=shown.get("Listen", "").split("\n")[-1].rpartition(" (")[0],
         restarts=int(restarts) if restarts.isdecimal() else 0,
+        restart_gap_s=restart_gap_s,
         age_s=clock.age_s(shown, "ActiveEnter"),
         ended_s=clock.age_s(shown, "InactiveEnter"),
         queued=shown.get("Job", "") not in ("", "0"),
@@ -201,7 +208,8 @@ def _parse_container_starters(matches: str) -> dict[str, str]:
 
 
 def _parse_units(lines: Lines) -> SystemdState:
-    manager, *shown = parse_blocks(lines)
+    gaps = restart_gaps(lines)
+    manager, *shown = parse_blocks(line for line in lines if not line.startswith(RESTARTED))
     if not shown:
         raise UnreadableHostStateError("systemd lists no units")
     clock, state = _read_clock(manager, shown), manager["SystemState"]
@@ -222,7 +230,7 @@ def _parse_units(lines: Lines) -> SystemdState:
         container_starters=_parse_container_starters(manager.get("ContainerNames", "")),
         setup_units=_parse_setup_units(manager.get("SetupFiles", ""), shown),
         units={
-            unit["Id"]: _parse_unit(unit, clock, last)
+            unit["Id"]: _parse_unit(unit, clock, last, gaps.get(unit["Id"]))
             for unit in shown
             if not _is_absent(unit) or unit["Id"] in installed
         },
@@ -262,7 +270,7 @@ def _is_looping(unit: SystemdUnit, earlier: int = 0, span_s: float = 0.0) -> boo
         return restarts > 1
     if unit.active == "activating":
         return restarts >= LOOP
-    return ServiceRestartCount(restarts, unit.age_s, span_s).is_loop
+    return ServiceRestartCount(restarts, unit.age_s, span_s, unit.restart_gap_s).is_loop
 
 
 def _restarts_by_habit(comparison: HostStateChangesBuilder, was: SystemdUnit) -> bool:
@@ -479,8 +487,9 @@ def _check_unit_health(
         was.restarts if was and not comparison.rebooted and was.restarts <= unit.restarts else 0
     )
     ran = was is not None and was.is_up
-    span_s = observed_s(comparison) if was and not _restarts_by_habit(comparison, was) else 0.0
-    restarts = ServiceRestartCount(unit.restarts - earlier, unit.age_s, span_s)
+    was_steady = was is not None and not _restarts_by_habit(comparison, was)
+    span_s = observed_s(comparison, unit.age_s) if was_steady else 0.0
+    restarts = ServiceRestartCount(unit.restarts - earlier, unit.age_s, span_s, unit.restart_gap_s)
     is_of_system = system_units(comparison.after).get(name) is unit
     show_log = journal_command(name) if is_of_system else status_command(name)
     if trigger.endswith(".timer") and not ran:

@@ -239,7 +239,8 @@ class _KubernetesDetails:
         for pod in now.ready_pods if earlier else ():
             # A boot of the pod's node counts as one restart.
             known = earlier[pod.uid].restarts + 1 if pod.uid in earlier else 0
-            restarts = ServiceRestartCount(pod.restarts - known, pod.age_s, observed_s(comparison))
+            span_s = observed_s(comparison, pod.age_s)
+            restarts = ServiceRestartCount(pod.restarts - known, pod.age_s, span_s)
             start = f"{_title(key)}: the pod {pod.name} on {pod.node}"
             reason = _quote(pod.detail or pod.log)
             fix = self.new.command(f"describe -n {key.partition('/')[0]} pod/{pod.name}")

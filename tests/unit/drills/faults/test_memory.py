@@ -160,9 +160,7 @@ class TestUntilOom:
         shell.rules["/dev/kmsg"] = kernel(oom(450, group))
         proof = fault.prove_active(site, plan)
         assert proof.holds
-        assert (
-            f"killed {name}, which stays down until the drill starts it: oom-kill:" in proof.detail
-        )
+        assert f"killed {name}: oom-kill:" in proof.detail
         assert group in proof.detail
 
     @pytest.mark.parametrize(
