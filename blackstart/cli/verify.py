@@ -47,6 +47,7 @@ from blackstart.runtime.shipped import short_path
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.output import console, new_file, write_new
 from blackstart.ui.terminal import echo, print_line
+from blackstart.ui.waits import sharing_wait_log, wait_log
 from blackstart.verify.automation import publish as monitoring
 from blackstart.verify.verification.checks import (
     AFTER,
@@ -124,6 +125,7 @@ from blackstart.verify.verification.status import OF_CHANGE, ONLY_OWN, result_fi
 )
 @click.option("--unattended", is_flag=True, hidden=True)
 @twin_options
+@sharing_wait_log()
 def verify(  # noqa: PLR0913 - an option each
     hosts: tuple[str, ...],
     inventory_file: str,
@@ -275,7 +277,8 @@ def _load_site(
     read = partial(
         read_named, hosts, given["ssh_key"], given["known_hosts"], given["sudo_password"]
     )
-    named = read_when_back(read, awaited) if awaited else read()
+    with wait_log().waiting(f"discovering {', '.join(hosts)}") as report:
+        named = read_when_back(read, awaited, report) if awaited else read()
     if saved is not None:
         write_new(named.text, saved)
         echo(f"wrote {saved}; {adopt_as_default(saved)}", err=True)

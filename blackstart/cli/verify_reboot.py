@@ -21,6 +21,7 @@ from blackstart.observe.hoststate.guests.stopped import SCRIPTED_START_S
 from blackstart.observe.hoststate.waiting import boot_budget_s
 from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
+from blackstart.ui.waits import WaitLog, wait_log
 from blackstart.verify.verification.checks import VerifyTarget
 from blackstart.verify.verification.maintenance import (
     POLL_S,
@@ -47,7 +48,9 @@ def _report(text: str) -> None:
     echo(text, err=True)
 
 
-def read_when_back(read: Callable[[], AdHocInventory], after: str = REBOOT) -> AdHocInventory:
+def read_when_back(
+    read: Callable[[], AdHocInventory], after: str, report: Callable[[str], None]
+) -> AdHocInventory:
     """Discover hosts without an inventory, retrying while they boot. Raises ``Unproven``.
 
     ``--after reboot:NODE`` waits for another host only if the quorum depends on it.
@@ -71,7 +74,7 @@ def read_when_back(read: Callable[[], AdHocInventory], after: str = REBOOT) -> A
         if time.monotonic() >= deadline:
             raise Unproven(f"no login within {DEFAULT_BUDGET_S:.0f} s: {errors}")
         if is_first:
-            echo(f"waiting for a login: {errors}", err=True)
+            report(f"waiting for a login: {errors}")
             is_first = False
         time.sleep(POLL_S)
 
@@ -118,7 +121,7 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
     if not nodes:
         raise UsageError(f"--after {after} compares states, but no node has an ssh login")
     with connect(inventory, here=named.here if named else ()) as connected:
-        await_node = partial(_await_node, connected, memories, nodes)
+        await_node = partial(_await_node, connected, memories, nodes, wait_log())
         results = [in_background(partial(await_node, node)) for node in nodes]
         while wait(results, EXPLAIN_S).not_done:
             _explain_wait(connected, memories, named)
@@ -129,23 +132,26 @@ def _await_node(
     site: SiteDrivers,
     memories: Mapping[str, StoredHostRecord],
     rebooted: tuple[str, ...],
+    log: WaitLog,
     node: str,
 ) -> Finding | None:
     """Wait for one of the ``rebooted`` nodes, then for its guests and the other hosts."""
     runner, inventory = site.runner, site.inventory
     memory, budget_s = memories.get(node, StoredHostRecord()), boot_budget_s(inventory, node)
-    if failure := wait_for_reboot(runner, node, memory, budget_s, partial(echo, err=True)):
-        return failure
+    with log.waiting(f"waiting for {node} to reboot") as report:
+        if failure := wait_for_reboot(runner, node, memory, budget_s, report):
+            return failure
     began, hosts = time.monotonic(), inventory.guests_of(node).keys() & memories.keys()
     if len(rebooted) == 1:
         hosts.update(neighbours_read_before(node, memories))
     for name in sorted(hosts):
-        may_return = partial(_may_return, site, node, name)
-        wait_for_login(runner, name, began + boot_budget_s(inventory, name), may_return)
+        with log.waiting(f"waiting for a login to {name}") as report:
+            may_return = partial(_may_return, site, node, name, report)
+            wait_for_login(runner, name, began + boot_budget_s(inventory, name), may_return)
     return None
 
 
-def _may_return(site: SiteDrivers, node: str, host: str) -> bool:
+def _may_return(site: SiteDrivers, node: str, host: str, report: Callable[[str], None]) -> bool:
     """Report the wait for a host, unless it is a guest that the node's boot has left stopped."""
     from blackstart.drills.engine.steady_state import find_guests_left_stopped
 
@@ -155,5 +161,5 @@ def _may_return(site: SiteDrivers, node: str, host: str) -> bool:
             is_late = time.time() - booted_at >= SCRIPTED_START_S
             if is_late and host in find_guests_left_stopped(site, (node,), booted_at):
                 return False
-    _report(f"waiting for a login to {host}")
+    report(f"waiting for a login to {host}")
     return True

@@ -202,6 +202,7 @@ def drill_observers(
         ProgressPrinter,
         UncapturedOutputObserver,
     )
+    from blackstart.plugin.drill_heartbeat import DrillHeartbeat
     from blackstart.plugin.unblocked import NonBlockingWriter
     from blackstart.reports.drill.allure_live import AllureObserver
     from blackstart.reports.drill.files import EvidenceFileWriter
@@ -216,11 +217,16 @@ def drill_observers(
         config.stash[DISPLAY] = TerminalOutputPlugin(config)
     display, log = config.stash[DISPLAY], config.getoption("drill_log")
     display.has_drilled = True
-    write = NonBlockingWriter(display.print_formatted if log else display.write_plain)
+    writer = NonBlockingWriter(display.print_formatted if log else display.write_plain)
+    heartbeat = DrillHeartbeat(writer)
+    config.add_cleanup(heartbeat.stop)
+    write = heartbeat.write
+    # The display has its own heartbeat in a quiet run, and a simulated drill never waits.
+    first = () if simulated or is_quiet(config) else (heartbeat,)
 
     @contextmanager
     def uncaptured() -> Iterator[None]:
-        write.wait_until_written()
+        writer.wait_until_written()
         with display.uncaptured():
             yield
 
@@ -231,22 +237,23 @@ def drill_observers(
     )
     if not log:
         summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)
-        return CompositeDrillObserver((ProgressPrinter(clock, write), *files, summary))
+        return CompositeDrillObserver((*first, ProgressPrinter(clock, write), *files, summary))
     logged = ProgressPrinter(clock, _line_appender(config.invocation_params.dir / log))
     if config.getoption("plan"):
         return CompositeDrillObserver(
-            (logged, FaultPlanPrinter(write, write.wait_until_written, display.reported))
+            (logged, FaultPlanPrinter(write, writer.wait_until_written, display.reported))
         )
     brief = BriefProgressPrinter(
         clock.monotonic,
         write,
-        write.wait_until_written,
+        writer.wait_until_written,
         display.set_status,
         display.reported,
         display.summaries,
     )
     # Pictures take seconds, so print the verdict first; without them, reuse summary.json.
-    return CompositeDrillObserver((logged, brief, *files) if full else (logged, *files, brief))
+    printers = (brief, *files) if full else (*files, brief)
+    return CompositeDrillObserver((*first, logged, *printers))
 
 
 def _line_appender(file: Path) -> Callable[[str], None]:

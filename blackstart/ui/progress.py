@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
@@ -12,7 +11,9 @@ from threading import Event, Thread
 from rich.text import Text
 
 from blackstart.ui.console import EscapingConsole
+from blackstart.ui.heartbeat import SILENCE_S
 from blackstart.ui.terminal import print_text
+from blackstart.ui.waits import wait_log
 
 REDRAW_S = 0.5
 LINE_S = 15.0
@@ -37,13 +38,16 @@ def _read_lines(file: Path) -> list[str]:
 def showing_progress(file: Path) -> Iterator[None]:
     """Show the last step in ``file`` and the elapsed time until the block ends.
 
-    A terminal gets one line that is redrawn and then erased. A file or pipe gets each step once.
+    A terminal gets one line that is redrawn and then erased. A file or pipe gets each new step,
+    and the current one again after each silence.
     """
-    console, began, done = EscapingConsole(stderr=True, highlight=False), time.monotonic(), Event()
+    console = EscapingConsole(stderr=True, highlight=False)
+    log = wait_log()
+    done = Event()
     status = console.status(last_step(file)) if can_redraw(console) else None
 
     def redraw_until_done() -> None:
-        printed, line_due_at = 0, began + LINE_S
+        printed = 0
         printed_steps: set[str] = set()
         while not done.wait(min(REDRAW_S, LINE_S)):
             notices = [line for line in _read_lines(file) if line.startswith(NOTICE)]
@@ -51,15 +55,13 @@ def showing_progress(file: Path) -> Iterator[None]:
                 for notice in notices[printed:]:
                     print_text(console, notice.removeprefix(NOTICE))
             printed = len(notices)
-            line = f"{last_step(file)} ({time.monotonic() - began:.0f} s)"
+            line = log.with_elapsed_time(last_step(file))
             step = re.sub(r"\b\d+\b", "", line)  # a changed count is not a new step
             if status is not None:
                 status.update(Text(line))
-            elif time.monotonic() >= line_due_at and step not in printed_steps:
+            elif log.silence_s >= (max(SILENCE_S, LINE_S) if step in printed_steps else LINE_S):
                 printed_steps.add(step)
-                line_due_at = time.monotonic() + LINE_S
-                with suppress(OSError):
-                    console.out(f"blackstart: {line}")
+                log.print(f"blackstart: {line}")
 
     thread = Thread(target=redraw_until_done, name="progress", daemon=True)
     with status or nullcontext():

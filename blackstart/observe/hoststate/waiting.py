@@ -93,11 +93,9 @@ class HostRecoveryWaiter:
     ) -> RecoveryAssessment:
         """Wait for the result. Raises ``DriverError`` if the first read fails, or ``LoginLost``."""
         self.add(self.read())
-        reported = ""
         while isinstance(self.step, PollAgainDecision):
-            if (text := self.describe(with_time_left=False)) != reported:
-                report(f"waiting for {text}")
-                reported = text
+            # Each read reports again, because the latest report may be that of another host.
+            report(f"waiting for {self.describe(with_time_left=False)}")
             sleep(max(self.step.at - self.now(), 0.0))
             try:
                 self.add(self.read())

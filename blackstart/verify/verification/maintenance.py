@@ -156,6 +156,7 @@ def wait_for_reboot(
             verdict, problem = Verdict.FAIL, f"{host} did not come back within {budget}: {error}"
             runner.forget(host)
             if not went_down:
+                report(f"waiting for a login to {host}")
                 deadline, went_down = time.monotonic() + budget_s, True
         if time.monotonic() >= deadline:
             return came_back_finding(host, verdict, problem)

@@ -2,7 +2,12 @@
 
 from types import SimpleNamespace
 
+import pytest
+
+from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.plugin.display import TerminalOutputPlugin
+from blackstart.plugin.drill_heartbeat import DrillHeartbeat
+from blackstart.reports.drill.terminal import PHASES
 from tests.support.copies.twin_host import wait_until
 
 
@@ -21,3 +26,18 @@ def test_log_gets_the_current_step_after_a_silence(tmp_path, monkeypatch):
     display.pytest_unconfigure()
 
     assert "\x1b" not in log.read_text()
+
+
+@pytest.mark.parametrize("phase", PHASES)
+def test_plain_pytest_repeats_each_phase_and_what_it_waits_for(phase, tmp_path):
+    lines = []
+    observer = DrillHeartbeat(lines.append)
+    observer._heartbeat.silence_s = 0.005
+
+    observer.phase_begin(phase, "60 s")
+    wait_until(lambda: len(lines) > 1)
+    observer.note(ProgressMessage("waiting for nas (2m left)", ProgressMessageKind.WAITING))
+    wait_until(lambda: lines[-1].strip() == "waiting for nas")
+    observer.drill_end(tmp_path)
+
+    assert lines[0].strip() == PHASES[phase].format("60 s")

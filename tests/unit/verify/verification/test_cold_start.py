@@ -65,7 +65,7 @@ def test_a_named_host_is_awaited_although_another_responds(home, monkeypatch, af
     monkeypatch.setattr(verify_reboot, "POLL_S", 0.0)
     complete = replace(home.read_named(), as_root={"nas": "", "app": ""})
     partial = replace(complete, as_root={"nas": ""}, unreachable={"app": "No route to host"})
-    named = verify_reboot.read_when_back(iter([partial, complete]).__next__, after)
+    named = verify_reboot.read_when_back(iter([partial, complete]).__next__, after, print)
     assert named is (complete if waits else partial)
 
 
