@@ -22,9 +22,11 @@ from blackstart.drills.faults.base import (
     UnobservedFaultResult,
 )
 from blackstart.drills.faults.oom_return import UnsupervisedGuestsResult
+from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.power_loss import PowerCutConfirmation
 from blackstart.drills.faults.restore.judge import (
     FailedRecoveryResult,
+    describe_repair,
     log_advice,
     prove_side_effects_ended,
     side_effects,
@@ -115,10 +117,7 @@ class FaultProofRecorder(DrillComponent):
         if self.log.has_problem:
             return
         for service in rollback.repairs:
-            reason = (
-                f"{service.label} was down with no restart pending, and runs only because the undo "
-                "started it again"
-            )
+            reason = describe_repair(self.site, undo_host(self.drill.plan), service)
             self._record_service_failure(service.key, reason, log_advice(service))
 
     def _record_healing(self, proof: FaultConfirmation) -> None:

@@ -27,6 +27,7 @@ from blackstart.model.faults.undo import StartUnitStep
 from blackstart.model.hosts.service_units import MAAS_AGENT, MAAS_DHCP
 from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.results.fixes import Fix
+from blackstart.observe.hoststate.logs import read_failure_reason
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
@@ -110,6 +111,13 @@ def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> FaultConfirm
             causes[step.service.key] = f"{problem}, and did not recover by itself"
             fixes[step.service.key] = fix or _dependency_advice(plan, step)
     return FailedRecoveryResult(False, f"{host}: {'; '.join(causes.values())}", causes, fixes)
+
+
+def describe_repair(site: SiteDrivers, host: str, service: ServiceReference) -> str:
+    """Return the failure of a service that the undo has repaired, with its error."""
+    text = f"{service.label} stayed down until the undo started it again"
+    error = read_failure_reason(site.runner, host, service.name, service.manager)
+    return f"{text}: {error}" if error else text
 
 
 def log_advice(service: ServiceReference) -> str:
