@@ -11,7 +11,7 @@ applications-used: {}
 
 applications-broken:
   lost:
-    - ^/home/owner/Sync .* is not mounted; as a result, syncthing
+    - ^/home/owner/Sync .* is not mounted; it is used by syncthing.*; as a result, syncthing
     - blog\.lan.* 500. behind it is php8\.2-fpm, and mariadb logs.*/etc/mysql/.*90-tuning\.cnf
     - ^container stack/node-red is no longer connected to mosquitto.*[Mm]issing
     - ^home-assistant is no longer connected to mosquitto.*Failed to parse configuration\.yaml

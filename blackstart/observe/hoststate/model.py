@@ -339,10 +339,21 @@ class MountedFilesystemState(Record):
 
 
 class NetworkMountState(Record):
-    """The ``error`` of a request to a network mount, and the number of files beneath it."""
+    """The ``error`` of a request to a network mount, and the number of files beneath it.
+
+    ``hidden_names`` are the newest of those that were written since an earlier state.
+    """
 
     error: str = ""
     hidden_files: int | None = None
+    hidden_names: tuple[str, ...] = ()
+
+
+class StrayFiles(Record):
+    """The ``count`` of new local files below a mount point, and the ``names`` of the newest."""
+
+    count: int
+    names: tuple[str, ...]
 
 
 class FirewallState(Record):
@@ -624,6 +635,7 @@ class HostState(Record):
     ``maas_records`` has the name, type and address of the records that MAAS's named serves.
     ``unsaved_changes`` are not compared either: checks predict losses from them.
     ``lost_volumes`` says what is wrong with each volume of an earlier state's stopped containers.
+    ``stray_files`` were written since an earlier state, below its mount points that are now bare.
     """
 
     # Otherwise each record that contains a state would build this large schema again.
@@ -675,6 +687,7 @@ class HostState(Record):
     routing_entries: dict[str, tuple[RoutingEntry, ...]] = {}
     maas_records: tuple[tuple[str, str, str], ...] = ()
     lost_volumes: dict[str, str] = {}
+    stray_files: dict[str, StrayFiles] = {}
     taken_at: int = 0
     containers_read_at: int = 0
     gaps: dict[str, str] = {}

@@ -208,7 +208,7 @@ CAUSES = (
            "behaviour.resources:file_signs behaviour.connections:connection_signs "
            "behaviour.connections:listener_signs behaviour.servers:_stopped_server_sign "
            "behaviour.errors:error_signs behaviour.errors:_sign_after_fault "
-           "behaviour.activity:idle_signs", limit=_NEEDS_START),
+           "behaviour.activity:idle_signs behaviour.silence:silence_signs", limit=_NEEDS_START),
     _cause("packages", "an incomplete installation", "subjects.packages:_compare_packages",
            "no_package_is_half_installed upgrade_removes_nothing_vital"),
     _cause("modules", "a missing module or driver", "subjects.modules:_compare_modules",

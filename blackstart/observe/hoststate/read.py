@@ -237,12 +237,15 @@ class HostStateReader:
             parts |= {"gaps": report["gaps"], "failures": report["failures"]}
             parts["maas_records"] = report.get("maas_records", ())
             parts["lost_volumes"] = report.get("lost_volumes", {})
+            parts["stray_files"] = report.get("stray_files", {})
             parts["unsaved_changes"] = parse_unsaved_changes(report)
         is_second_read = _is_second_read(baseline, earlier)
         previous = earlier if is_second_read else self._latest or baseline
         state = HostState(**{**dict(state), **parts})
         self._refused_names |= _refused_names(state)
-        self._latest = with_history(state, previous, is_second_read=is_second_read)
+        self._latest = with_history(
+            state, previous, is_second_read=is_second_read, has_watched_writes=earlier is None
+        )
         return self._latest
 
     def _run_script(
@@ -319,6 +322,9 @@ class HostStateReader:
             "answered": _answered(earlier),
             "paths": paths,
             "volumes": volumes,
+            "mount_points": [*(baseline.mounts.value or ())] if baseline else [],
+            "baseline_at": baseline.taken_at if baseline else 0,
+            "watch_writes": earlier is None,
             "groups": groups_by_owner(baseline),
             "omit_unsaved": self.is_brief and not _is_second_read(baseline, earlier),
         }

@@ -27,8 +27,14 @@ from blackstart.observe.hoststate.agent.behaviour_processes import (
     describe_processes,
     generalise,
 )
-from blackstart.observe.hoststate.agent.behaviour_roles import count_writes, find_roles
+from blackstart.observe.hoststate.agent.behaviour_roles import (
+    WriteCounters,
+    count_writes,
+    find_roles,
+    read_write_counters,
+)
 from blackstart.observe.hoststate.agent.behaviour_upcoming import describe_upcoming
+from blackstart.observe.hoststate.agent.behaviour_writes import may_write_steadily, watch_writes
 from blackstart.observe.hoststate.agent.jobs import Job, Json, run_jobs
 from blackstart.observe.hoststate.agent.mounts import is_below, mounts_of
 from blackstart.observe.hoststate.agent.pods import is_pod
@@ -50,9 +56,18 @@ def read_behaviour(services: RunningServices, requests: tuple[float, float]) -> 
     if os.geteuid():
         return {"unavailable": "reading it requires root"}
     timeout_s = 6 * services.timeout_s
-    report = run_jobs({"all": partial(describe_services, services)}, timeout_s)["all"]
+    job = {"all": partial(describe_services, services)}
+    report = run_jobs(job, timeout_s)["all"]
+    rates: dict[str, Json] = {}
+    candidates = filter(may_write_steadily, report.get("services", {}).values())
+    if services.request.get("watch_writes") and any(candidates):
+        rates = watch_writes(report["services"], partial(_write_counters_of, services))
+        report = run_jobs(job, timeout_s)["all"]  # the ages in the first one are outdated
     if "failed" in report:
         return report
+    for owner, service in report["services"].items():
+        if owner in rates and "writes" in service:
+            service["writes"]["steady"] = rates[owner]
     _add_logs(services, report["services"], timeout_s)
     return {
         **report,
@@ -60,6 +75,10 @@ def read_behaviour(services: RunningServices, requests: tuple[float, float]) -> 
         "now": time.monotonic(),
         "taken_at": time.time(),
     }
+
+
+def _write_counters_of(services: RunningServices, owner: str) -> WriteCounters | None:
+    return read_write_counters(process.pid for process in services.owners[owner][:MOST_PROCESSES])
 
 
 def describe_services(services: RunningServices) -> Json:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from blackstart.observe.hoststate.agent.behaviour_network import SYSTEM_BUS, ServiceSockets
 from blackstart.observe.hoststate.agent.behaviour_processes import (
@@ -18,6 +19,13 @@ ON_DEMAND, WORKER = "on demand", "worker"
 IN_USE_S = 150
 """Longer than the usual intervals of keep-alive messages and polls."""
 _STARTUP_WRITES = 2
+
+
+class WriteCounters(NamedTuple):
+    """The number of write ``calls`` of some processes, and their total ``size`` in bytes."""
+
+    calls: int
+    size: int
 
 
 def find_roles(
@@ -110,6 +118,13 @@ def _holds_data_file(holder: ProcessFileDescriptors) -> bool:
 
 def count_writes(holders: Sequence[ProcessFileDescriptors]) -> int | None:
     """Return the number of write calls of these processes, if the kernel counts them."""
-    counters = "".join(read_text(f"/proc/{holder.pid}/io") for holder in holders)
-    counts = re.findall(r"syscw: (\d+)", counters)
-    return sum(map(int, counts)) if counts else None
+    counters = read_write_counters(holder.pid for holder in holders)
+    return counters.calls if counters else None
+
+
+def read_write_counters(pids: Iterable[int]) -> WriteCounters | None:
+    """Return the sums of the write counters of these processes, if the kernel has them."""
+    text = "".join(read_text(f"/proc/{pid}/io") for pid in pids)
+    calls = re.findall(r"syscw: (\d+)", text)
+    sizes = re.findall(r"wchar: (\d+)", text)
+    return WriteCounters(sum(map(int, calls)), sum(map(int, sizes))) if calls else None

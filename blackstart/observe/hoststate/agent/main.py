@@ -17,6 +17,7 @@ from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
 from blackstart.observe.hoststate.agent.sockets import read_sockets
+from blackstart.observe.hoststate.agent.stray_files import read_stray_files
 from blackstart.observe.hoststate.agent.unsaved import read_unsaved_changes
 from blackstart.observe.hoststate.agent.volumes import read_lost_volumes
 
@@ -48,6 +49,7 @@ def read(request: Json) -> Json:
     add("directories", read_directories)
     add("lost_volumes", read_lost_volumes)
     add("network_mounts", read_network_mounts)
+    add("stray_files", read_stray_files)
     add("programs", read_programs)
     add("jobs", read_deferred_jobs)
     add("sockets", read_sockets)

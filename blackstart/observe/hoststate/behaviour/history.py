@@ -8,12 +8,14 @@ from blackstart.observe.hoststate.behaviour.model import (
     OutgoingConnection,
     ServiceBehaviour,
     ServiceRuntimeResource,
+    WriteCallCount,
 )
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 MOST_ERRORS = 400
 MOST_PERIODS = 80
+MAX_EARLIER_COUNTS = 4
 ASPECTS = ("processes", "connections", "files", "listeners")
 
 
@@ -25,7 +27,11 @@ def groups_by_owner(baseline: HostState | None) -> dict[str, dict[str, int]]:
 
 
 def with_history(
-    state: HostState, previous: HostState | None, *, is_second_read: bool = False
+    state: HostState,
+    previous: HostState | None,
+    *,
+    is_second_read: bool = False,
+    has_watched_writes: bool = False,
 ) -> HostState:
     """Return a state with the errors, requests and recurring items of the previous one.
 
@@ -40,15 +46,22 @@ def with_history(
         was, now = old.services[owner], services[owner]
         restarted = rebooted or not now.is_same_run(was)
         services[owner] = _merge(was, now, restarted=restarted, is_second_read=is_second_read)
-        if was.writes is not None and now.writes is not None and not restarted:
-            writes = now.writes.model_copy(update={"last_after": old.now})
-            if was.writes.count == writes.count:
-                writes = was.writes
+        if was.writes is not None and now.writes is not None:
+            writes = now.writes if restarted else _merge_writes(was.writes, now.writes, old.now)
+            steady = now.writes.steady if has_watched_writes else was.writes.steady
+            writes = writes.model_copy(update={"steady": steady})
             services[owner] = services[owner].model_copy(update={"writes": writes})
     requests = new.requests if rebooted else (*old.requests, *new.requests)[-MOST_PERIODS:]
     merged = new.model_copy(update={"services": services, "requests": requests})
     part = state.behaviour.model_copy(update={"value": merged})
     return state.model_copy(update={"behaviour": part})
+
+
+def _merge_writes(was: WriteCallCount, now: WriteCallCount, was_read_at: float) -> WriteCallCount:
+    if was.count == now.count:
+        return was.model_copy(update={"confirmed_at": now.seen_at})
+    earlier = (*was.earlier, was.period)[-MAX_EARLIER_COUNTS:]
+    return now.model_copy(update={"last_after": was_read_at, "earlier": earlier})
 
 
 def _merge(

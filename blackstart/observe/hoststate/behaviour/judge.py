@@ -30,6 +30,7 @@ from blackstart.observe.hoststate.behaviour.signs import (
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
+from blackstart.observe.hoststate.behaviour.silence import silence_signs
 from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import YOUNG_S
@@ -45,6 +46,7 @@ _FINDERS = (
     ("connections", connection_signs),
     ("connections", named_socket_signs),
     ("files", file_signs),
+    ("processes", silence_signs),
     ("errors", error_signs),
     ("processes", idle_signs),
 )

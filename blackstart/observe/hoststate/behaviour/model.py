@@ -149,17 +149,44 @@ class LogTimeCoverage(Record):
     has_start: bool
 
 
+class SteadyWriteRate(Record):
+    """The write calls ``per_second`` of a steady writer, and its longest pause between them."""
+
+    per_second: float
+    interval_s: float
+
+
+class WriteCountPeriod(Record):
+    """A count of write calls, with the first and the last read that showed it."""
+
+    count: int
+    first_at: float
+    last_at: float
+
+
 class WriteCallCount(Record):
     """The ``count`` of write calls that a service's processes have made.
 
     Attributes:
         seen_at: The first read that showed this count.
         last_after: The read before that, if there was one in this run.
+        confirmed_at: The latest read that showed it again, if any.
+        earlier: The latest of the other counts that reads have shown in this run.
+        steady: Its rate, if the latest watch of the host found it to write steadily.
     """
 
     count: int
     seen_at: float
     last_after: float | None = None
+    confirmed_at: float | None = None
+    earlier: tuple[WriteCountPeriod, ...] = ()
+    steady: SteadyWriteRate | None = None
+
+    @property
+    def period(self) -> WriteCountPeriod:
+        """Return the period in which reads have shown this count."""
+        last_at = self.confirmed_at or self.seen_at
+        return WriteCountPeriod(count=self.count, first_at=self.seen_at, last_at=last_at)
 
 
 class ServiceBehaviour(Record):

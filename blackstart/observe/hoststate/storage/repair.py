@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterable, Sequence
 
 from blackstart.model.results.fixes import Fix
@@ -16,6 +17,15 @@ def remount_advice(state: HostState, point: str, owners: Iterable[str] = ()) -> 
     """Return the advice for a stale share, which ``owners`` and its other users hold open."""
     users = sorted({*owners, *users_of([point], state)})
     return _while_stopped(users, f"unmount {point} (lazily, if it is busy) and mount it again")
+
+
+def rebind_advice(point: str) -> str:
+    """Return how a container can follow a mount that the host replaces while it runs."""
+    restart = f"restart the container whenever {point} is mounted again"
+    parent = posixpath.dirname(point)
+    if parent == "/":
+        return f"to prevent this, {restart}"
+    return f"to prevent this, bind the parent directory {parent} with rslave, or {restart}"
 
 
 def repair_advice(state: HostState, points: Sequence[str], mount: MountedFilesystemState) -> Fix:

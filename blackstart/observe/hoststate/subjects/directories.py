@@ -15,7 +15,7 @@ from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, dis
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.service_fixes import restart_fix
-from blackstart.observe.hoststate.storage.repair import remount_advice
+from blackstart.observe.hoststate.storage.repair import rebind_advice, remount_advice
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
     HostStateTopic,
@@ -231,9 +231,10 @@ def _lost_access(
     on_host = (comparison.after.network_mounts.value or {}).get(point)
     is_host_healthy = on_host is not None and not on_host.error and not was.source
     if now.detached or (is_stale and (is_host_healthy or not point)):
-        return _DirectoryRegression(
-            _describe(was), after, "it still uses the mount from before the outage", restart
-        )
+        reason = "it still uses the mount from before the outage"
+        if point and was.source and not _is_of_pod(comparison, was):
+            restart = restart.with_note(rebind_advice(point))
+        return _DirectoryRegression(_describe(was), after, reason, restart)
     if is_stale:
         fix = remount_advice(comparison.before, point, [was.owner])
         return _DirectoryRegression(_describe(was), after, "the host cannot read it either", fix)
@@ -293,7 +294,7 @@ def _lost_files(
     elif volatile := _VOLATILE.match(was.source or was.path) or was.file_system == "tmpfs":
         place = volatile[0] if isinstance(volatile, re.Match) else "a tmpfs"
         reason, fix = f"a boot empties {place}", f"{_RESTORE}, to a directory that a boot keeps"
-    is_discarded = _is_in_pod_layer(comparison, was)
+    is_discarded = _is_of_pod(comparison, was) and not _is_volume(was)
     if is_discarded:
         reason = "it is on no volume, so each start of the container discards it"
         fix = f"give it a volume at {was.path}, and {_RESTORE}"
@@ -305,9 +306,9 @@ def _lost_files(
     return _DirectoryRegression(*found, reason, fix) if found else None
 
 
-def _is_in_pod_layer(comparison: HostStateChangesBuilder, directory: ServiceDirectoryState) -> bool:
+def _is_of_pod(comparison: HostStateChangesBuilder, directory: ServiceDirectoryState) -> bool:
     container = (comparison.before.engines.value or {}).get(directory.owner.partition(" ")[2])
-    return container is not None and container.engine == ENGINE and not _is_volume(directory)
+    return container is not None and container.engine == ENGINE
 
 
 def _lost_sqlite(

@@ -16,6 +16,7 @@ from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage import health
 from blackstart.observe.hoststate.storage.failures import add_failures
+from blackstart.observe.hoststate.storage.lost_mounts import explain_lost_mount
 from blackstart.observe.hoststate.subject import (
     HostScriptOutput,
     HostStateTopic,
@@ -93,6 +94,7 @@ def _compare_mounts(
             if not on_demand or (path in remote and comparison.rules.isolated):
                 text = f"{path} ({was.source}, {was.type}) is not mounted"
                 comparison.add_missing("mounts", text, fix, path, **about)
+                explain_lost_mount(comparison, path)
         elif was.writable and not now.writable:
             text = f"{path} is mounted read-only"
             comparison.add_missing("mounts", text, fix, path, after="read-only", **about)

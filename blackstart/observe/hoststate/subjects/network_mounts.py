@@ -51,6 +51,8 @@ def _compare_network_mounts(
         if was.hidden_files is not None and (now.hidden_files or 0) > was.hidden_files:
             files = count_items("new file", (now.hidden_files or 0) - was.hidden_files)
             text = f"{name} hides {files}, written to the local disk while it was not mounted"
+            if now.hidden_names:
+                text += f" (most recently {', '.join(now.hidden_names)})"
             _add_hidden_files(comparison, point, text + used_by)
 
 

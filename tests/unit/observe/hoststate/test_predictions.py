@@ -17,7 +17,7 @@ REPORTING_CALLS = {
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
 PLUMBING = ("comparison:", "diagnosis:_diagnosis_of")
-REPORTS = 147
+REPORTS = 148
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 
 

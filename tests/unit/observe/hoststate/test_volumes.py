@@ -169,7 +169,11 @@ def share(**fields):
 @pytest.mark.parametrize(
     ("after", "fix"),
     [
-        ({"error": "stale file handle", "detached": True}, RESTART),
+        (
+            {"error": "stale file handle", "detached": True},
+            f"{RESTART}  # to prevent this, bind the parent directory /mnt with rslave, "
+            "or restart the container whenever /mnt/nas is mounted again",
+        ),
         (
             {"error": "stale file handle"},
             "with container player stopped, unmount /mnt/nas (lazily, if it is busy) "
