@@ -212,6 +212,8 @@ class DrillHostStates:
         """Read each host until it has recovered, or until waiting cannot help any more."""
         clock = self.site.clock
         waits = self._begin_waits(deadlines)
+        if waits:
+            self.log.waiting("comparing each host with its state before the fault")
         for name, wait in waits.items():
             if early_reads := self.timer.readings.get(name):
                 wait.postpone_first_read(early_reads[-1])

@@ -14,7 +14,12 @@ from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
-from blackstart.observe.hoststate.causes import RegressionCauseGroup, group_by_cause, owner_of
+from blackstart.observe.hoststate.causes import (
+    RegressionCauseGroup,
+    group_by_cause,
+    owner_of,
+    repeats_loss,
+)
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
     STOPPED,
@@ -24,12 +29,13 @@ from blackstart.observe.hoststate.changes import (
 )
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
+from blackstart.observe.hoststate.lasting_causes import has_lasting_cause
 from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.prior_failures import prior_failures
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
 from blackstart.observe.hoststate.recovery import RecoveryPendingReason, RecoverySample
-from blackstart.observe.hoststate.restorers import idle_s
+from blackstart.observe.hoststate.restorers import host_idle_s, idle_s
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
 from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
@@ -55,6 +61,7 @@ class CauseWithRegressions:
         other_paths: The paths of the other ports, units and containers among its consequences.
         onset: How far into a drill's outage it began.
         predicted_by: The checks that had failed for its service before the reboot.
+        is_diagnosed: Whether a rule of ``diagnosis`` has found its cause.
     """
 
     problem: StateRegression
@@ -67,6 +74,7 @@ class CauseWithRegressions:
     onset: str = ""
     other_paths: tuple[str, ...] = ()
     predicted_by: tuple[str, ...] = ()
+    is_diagnosed: bool = False
 
     @property
     def status(self) -> RecoveryPendingReason:
@@ -172,6 +180,14 @@ class RecoveryAssessment:
         )
         return replace(self, warnings=tuple(warnings))
 
+    def idle_s(self, loss: CauseWithRegressions) -> float:
+        """Return for how many seconds nothing will restore a missing item; zero if it may."""
+        if loss.status is not RecoveryPendingReason.MISSING:
+            return 0.0
+        if has_lasting_cause(loss.problem, self.before, self.after):
+            return host_idle_s(self.before, self.after)
+        return idle_s(loss.problem, self.before, self.after) if self.changes.rebooted else 0.0
+
     def sample(self, began: float, at: float, *, has_retried: bool) -> RecoverySample:
         """Return this comparison as one read of a wait."""
         tolerated = {problem.key for problem, _ in self.tolerated}
@@ -182,12 +198,7 @@ class RecoveryAssessment:
             {key: age_s for key, age_s in self.changes.ages.items() if key not in tolerated},
             {problem.key: problem.due_s for problem, _ in self.awaited if problem.due_s},
             has_retried,
-            {
-                problem.key: seconds
-                for problem, status in self.awaited
-                if status is RecoveryPendingReason.MISSING and self.changes.rebooted
-                if (seconds := idle_s(problem, self.before, self.after))
-            },
+            {loss.problem.key: seconds for loss in self.losses if (seconds := self.idle_s(loss))},
             frozenset(
                 loss.problem.key
                 for loss in self.losses
@@ -478,7 +489,7 @@ def assess(  # noqa: PLR0913
         warnings=tuple(
             with_error_text(warning, before, after)
             for warning in changes.warnings
-            if not valid_entry(warning)
+            if not (valid_entry(warning) or repeats_loss(warning, remaining, before))
         ),
         tolerated=tuple(tolerated),
         peers=rules.peers if rules else {},

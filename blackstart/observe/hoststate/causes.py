@@ -6,12 +6,19 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of, question_of
+from blackstart.observe.hoststate.behaviour.blame import (
+    backends_of,
+    peers_of,
+    question_of,
+    upstream_servers,
+)
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.addresses import SECONDARY
-from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
+from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, FROM_OUTSIDE
+from blackstart.observe.hoststate.subjects.ports import owner_of_port
 from blackstart.observe.hoststate.supervised import daemon_of
 
 _CONTAINER_PARTS = ("containers", "podman")
@@ -39,10 +46,10 @@ def group_by_cause(
 ) -> list[RegressionCauseGroup]:
     """Return the causes among these problems, in their order, each with its consequences."""
     distinct = list({it.key: it for it in reversed(problems)}.values())[::-1]
-    daemons = {problem.key: daemon_of(problem, before) for problem in distinct}
+    daemons = {problem.key: _program_of(problem, before) for problem in distinct}
     providers: dict[str, list[StateRegression]] = {}
     for problem in distinct:
-        for name in _provides(problem):
+        for name in _provides(problem, before):
             providers.setdefault(name, []).append(problem)
 
     def provider_of(name: str, chain: Sequence[StateRegression]) -> StateRegression | None:
@@ -79,7 +86,24 @@ def group_by_cause(
     ]
 
 
-def _provides(problem: StateRegression) -> Iterator[str]:
+def repeats_loss(
+    warning: StateRegression, problems: Sequence[StateRegression], before: HostState
+) -> bool:
+    """Return whether a warning is about a program whose lost port is reported, with its own fix."""
+    ports = (problem for problem in problems if problem.part == "ports")
+    programs = (_program_of(problem, before) for problem in ports)
+    return warning.part == "programs" and warning.subject in programs
+
+
+def _program_of(problem: StateRegression, before: HostState) -> str:
+    """Return the program that has a problem, if its owner also runs unrelated programs."""
+    if not UNMANAGED.fullmatch(problem.owner):
+        return daemon_of(problem, before)
+    listener = before.ports.value.listeners.get(problem.port) if before.ports.value else None
+    return listener.program if listener else ""
+
+
+def _provides(problem: StateRegression, before: HostState) -> Iterator[str]:
     """Yield the names under which other problems can refer to this one."""
     yield problem.key
     if problem.part in ("units", "user_units", "killed", *_CONTAINER_PARTS) and owner_of(problem):
@@ -97,7 +121,7 @@ def _provides(problem: StateRegression) -> Iterator[str]:
     if _is_setup(problem):
         yield f"setup of {problem.owner}"
     if problem.part == "answers":
-        yield _symptom(problem)
+        yield _symptom(problem, before)
 
 
 def _aspect(problem: StateRegression) -> str:
@@ -116,9 +140,33 @@ def _losses_of(owners: Sequence[str]) -> Iterator[str]:
         yield from (f"{part} of {owner}" for part in _OF_SERVICE)
 
 
-def _symptom(problem: StateRegression) -> str:
+def _symptom(problem: StateRegression, before: HostState) -> str:
     """Name an answer's failure, so that a server's sites with the same one share a finding."""
-    return f"{problem.owner} answers {problem.after} for {problem.needs}"
+    servers = sorted(upstream_servers(problem, before))
+    return f"{problem.owner} answers {problem.after} for {problem.needs} at {servers}"
+
+
+def _stated_needs(problem: StateRegression, before: HostState) -> Iterator[str]:
+    """Yield a problem's ``needs``, without those that would match another item by coincidence."""
+    servers = upstream_servers(problem, before)
+    # The port of a container or of another machine is not the host's port with that number.
+    has_foreign_ports = bool(servers) and all(_is_other_host(name, before) for name in servers)
+    listener = before.ports.value.listeners.get(problem.port) if before.ports.value else None
+    for need in problem.needs:
+        if need == ANY_CONTAINER and listener is not None:
+            yield owner_of_port(before, problem.port, listener)
+        elif not (has_foreign_ports and need.endswith("/tcp")):
+            yield need
+
+
+def _is_other_host(name: str, state: HostState) -> bool:
+    """Return whether a name or address is certainly that of a container or of another machine."""
+    addresses = {address.partition("/")[0] for address in state.addresses.value or ()}
+    if re.fullmatch(r"[\d.]+", name):
+        return bool(addresses) and name not in addresses and not name.startswith(("127.", "0."))
+    # A container without an address uses the host's network.
+    containers = (state.engines.value or {}).values()
+    return any(container.name == name and container.addresses for container in containers)
 
 
 def _needs(
@@ -138,7 +186,7 @@ def _needs(
         yield "docker.service"
     elif part != "user_units" and owner:
         yield owner
-    for need in problem.needs:
+    for need in _stated_needs(problem, before):
         mounts = (it for it in others if it.part == "mounts" and it.subject != "/")
         holding = [it.key for it in mounts if is_below(need.removeprefix("path "), it.subject)]
         yield from holding if need.startswith("path ") else (need,)
@@ -153,13 +201,15 @@ def _needs_of_service(problem: StateRegression, before: HostState) -> Iterator[s
     if part == "answers":
         inside = problem.key.replace(FROM_OUTSIDE, "")
         yield from (problem.port, f"filter {problem.port}", inside)
-        yield from (f"{it} of {owner}" for it in ("databases", "directories"))
-        yield from _losses_of(backends_of(problem, before))
         question = question_of(problem, before)
+        # A proxy that cannot reach a server over the network lacks none of its own data.
+        if problem.kind != BAD_GATEWAY or not upstream_servers(problem, before):
+            yield from (f"{it} of {owner}" for it in ("databases", "directories"))
+        yield from _losses_of(backends_of(problem, before))
         if question is not None and not question.upstreams:
             yield from peers_of(owner, before)
             yield f"behaviour of {owner}"
-        yield _symptom(problem)
+        yield _symptom(problem, before)
     elif part == "behaviour" and not _is_setup(problem):
         earlier = _OF_SERVICE[: _OF_SERVICE.index(_aspect(problem)) + 1]
         yield from (f"{other} of {owner}" for other in earlier)

@@ -10,14 +10,11 @@ from blackstart.model.site.inventory import Inventory, Service
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.recovery import RecoveryPendingReason
-from blackstart.observe.hoststate.restorers import idle_s
 
 
 def needs_repair(loss: CauseWithRegressions, result: RecoveryAssessment) -> bool:
     """Return whether a loss lasts until the owner or a scheduled job acts."""
-    if loss.status is RecoveryPendingReason.MISSING and result.changes.rebooted:
-        return idle_s(loss.problem, result.before, result.after) > 0
-    return loss.status is RecoveryPendingReason.FINAL
+    return loss.status is RecoveryPendingReason.FINAL or result.idle_s(loss) > 0
 
 
 def lost_subjects(inventory: Inventory, result: RecoveryAssessment) -> Iterator[str]:

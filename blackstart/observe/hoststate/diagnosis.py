@@ -13,7 +13,6 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.drop_ins import free_bind
 from blackstart.model.repairs.sysctl import allow_nonlocal_bind
 from blackstart.model.results.finding import Finding, FindingOrigin, Severity
@@ -29,12 +28,13 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
-    services_of,
 )
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression
-from blackstart.observe.hoststate.kubernetes.model import ENGINE
+from blackstart.observe.hoststate.changes import ANY_CONTAINER
+from blackstart.observe.hoststate.check_evidence import predicts
+from blackstart.observe.hoststate.edits import without_edit_hint
+from blackstart.observe.hoststate.lasting_causes import IPV4, has_lasting_cause, moved_addresses
 from blackstart.observe.hoststate.logs import best_line, read_logs
 from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
@@ -49,11 +49,8 @@ from blackstart.observe.hoststate.unsaved import (
     unsaved_change_advice,
 )
 
-_SERVICE_PARTS = ("units", "user_units", "containers", "podman", "ports", "mounts", "directories")
-"""The parts whose losses any check may predict, by naming the lost item."""
 _RESOLVED = "systemd-resolved.service"
 _NO_ADDRESS = re.compile(r"(?i)cannot assign requested address|unknown interface (\S+)")
-_IPV4 = re.compile(r"\d+\.\d+\.\d+\.\d+")
 _VOLATILE_FILE = re.compile(r"(?<![\w/])(?:/var(?=/run))?(/(?:run|var/log)/[\w./-]+)/[\w.-]+")
 _CREATES_FILE = re.compile(r"(?i)bind|creat|writ|listen|\.(pid|lock|log)\b")
 
@@ -95,14 +92,31 @@ def read_causes(runner: CommandRunner, result: RecoveryAssessment) -> RecoveryAs
 
 def with_diagnoses(result: RecoveryAssessment) -> RecoveryAssessment:
     """Return an assessment whose losses of a boot name their causes and repairs, where known."""
-    if not result.changes.rebooted:
-        return result
-    diagnosed = (_diagnose(loss, result) for loss in result.losses)
-    losses = (
-        replace(loss, problem=without_unsafe_start(loss.problem, loss.consequences))
-        for loss in diagnosed
+    losses = result.losses
+    if result.changes.rebooted:
+        diagnosed = (_diagnose(loss, result) for loss in losses)
+        losses = tuple(
+            replace(loss, problem=without_unsafe_start(loss.problem, loss.consequences))
+            for loss in diagnosed
+        )
+    return replace(result, losses=tuple(_without_suspects(loss, result) for loss in losses))
+
+
+def _without_suspects(
+    loss: CauseWithRegressions, result: RecoveryAssessment
+) -> CauseWithRegressions:
+    """Drop the edited files from a loss whose cause is known, unless that cause names them."""
+    problem, before, after = loss.problem, result.before, result.after
+    critical = {check.name for check in before.failed_checks if not check.is_warning}
+    is_known = (
+        loss.is_diagnosed
+        or (problem.has_remedy and not only_starts(problem.fix))
+        or critical.intersection(loss.predicted_by)
+        or has_lasting_cause(problem, before, after)
     )
-    return replace(result, losses=tuple(losses))
+    if not is_known:
+        return loss
+    return replace(loss, explanation=without_edit_hint(loss.explanation, problem, before, after))
 
 
 def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWithRegressions:
@@ -116,6 +130,7 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
         return _with_checks(loss, result)
     rules = (_port_conflict, _late_address, _moved_container)
     diagnoses = [diagnosis for rule in rules for diagnosis in rule(loss, result)][:1]
+    is_diagnosed = bool(diagnoses)
     fix = problem.fix
     is_explained = problem.has_remedy or any(change for _, change in diagnoses)
     checks = _predicting_checks(loss, result)
@@ -139,6 +154,7 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
         problem=problem.model_copy(update={"fix": fix}),
         explanation="; ".join([loss.explanation, *(cause for cause, _ in diagnoses)]),
         predicted_by=tuple(check.name for check in checks),
+        is_diagnosed=is_diagnosed,
     )
 
 
@@ -161,19 +177,7 @@ def _restart_dependents(loss: CauseWithRegressions, result: RecoveryAssessment) 
 def _predicting_checks(loss: CauseWithRegressions, result: RecoveryAssessment) -> list[FailedCheck]:
     """Return the checks that had failed for a loss: the critical ones, or else the warnings."""
     problem, before = loss.problem, result.before
-    names = _names_of(problem, before)
-    is_mount = problem.part == "mounts" or problem.subject.endswith("mount")
-    of_part = checks_predicting("mounts" if is_mount else problem.part)
-    is_of_service = problem.part in _SERVICE_PARTS
-
-    def predicts(check: FailedCheck) -> bool:
-        if names.intersection(check.items):
-            return is_of_service or check.name in of_part
-        if is_of_service or not check.is_of_host or check.name not in of_part:
-            return False
-        return not check.is_warning or any(item in problem.subject for item in check.items)
-
-    matching = filter(predicts, before.failed_checks)
+    matching = (check for check in before.failed_checks if predicts(check, problem, before))
     checks = [_narrow_to(owner_of(problem), check, before) for check in matching]
     return [check for check in checks if not check.is_warning] or checks
 
@@ -187,16 +191,6 @@ def _narrow_to(owner: str, check: FailedCheck, before: HostState) -> FailedCheck
     problem = "; ".join(map(describe_unsaved_change, changes))
     fix = Fix.parse(join_fixes(map(unsaved_change_advice, changes)))
     return check.model_copy(update={"problem": problem, "fix": fix})
-
-
-def _names_of(problem: StateRegression, before: HostState) -> set[str]:
-    """Return the names under which a check may list a lost item."""
-    names = {problem.subject, problem.port, *services_of([problem], before)}
-    if problem.part == "mounts":
-        names.add(mount_unit(problem.subject))
-    mounts = before.mounts.value or ()
-    names.update(point for point in mounts if mount_unit(point) == problem.subject)
-    return names - {""}
 
 
 def _diagnosis_of(check: FailedCheck, *, is_explained: bool) -> _ServiceFailureDiagnosis:
@@ -292,20 +286,14 @@ def _moved_container(
 ) -> Iterator[_ServiceFailureDiagnosis]:
     """Find a container whose former address a proxy's upstream or an error still names."""
     question = question_of(loss.problem, result.before)
-    named = {
-        *_IPV4.findall(" ".join((loss.explanation, *(question.upstreams if question else ()))))
-    }
-    old, new = (state.engines.value or {} for state in (result.before, result.after))
-    for key in sorted(old.keys() & new.keys()):
-        if new[key].engine == ENGINE:  # a pod cannot be given a fixed address
-            continue
-        former = named & {*old[key].addresses} - {*new[key].addresses}
-        is_other = owner_of(loss.problem) != f"container {key}"
-        if former and is_other and not is_repair(loss.problem.fix):
-            now = ", ".join(new[key].addresses) or "none"
+    texts = (loss.explanation, *(question.upstreams if question else ()))
+    containers = result.after.engines.value or {}
+    for key, former in moved_addresses(texts, result.before, result.after):
+        if owner_of(loss.problem) != f"container {key}" and not is_repair(loss.problem.fix):
+            now = ", ".join(containers[key].addresses) or "none"
             yield _ServiceFailureDiagnosis(
-                f"{min(former)} was the address of container {key}, which now has {now}",
-                f"give {new[key].name} a fixed address, or reach it by a published port",
+                f"{former} was the address of container {key}, which now has {now}",
+                f"give {containers[key].name} a fixed address, or reach it by a published port",
             )
 
 
@@ -320,7 +308,7 @@ def _late_address(
     addresses = result.after.addresses.value or {}
     present = {text.partition("/")[0] for text in addresses}
     present |= {interface.name for interface in addresses.values()}
-    wanted = {error[1]} if error[1] else {*_IPV4.findall(line)}
+    wanted = {error[1]} if error[1] else {*IPV4.findall(line)}
     if wanted and wanted <= present:
         cause = f"{', '.join(sorted(wanted))} appeared only after that"
         if problem.part == "containers":

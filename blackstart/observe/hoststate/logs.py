@@ -21,8 +21,9 @@ from blackstart.observe.hoststate.behaviour.blame import (
     question_of,
 )
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.edits import edit_hint, file_stem
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.packages import describe_refresh
 from blackstart.observe.hoststate.supervised import daemon_of
@@ -57,20 +58,6 @@ _PREFIX = re.compile(
 _NETWORK_FILES = (
     r"/etc/(network/|netplan/|systemd/network/|NetworkManager/|nftables|iptables/|ufw/)"
 )
-_INTERFACE_FILES = "network/|netplan/|systemd/network/|NetworkManager/|dhcpcd|dhcp/dhclient"
-_RESOLVER_FILES = f"{_INTERFACE_FILES}|resolv|systemd/resolved|nsswitch"
-_BOOT_SETTINGS = {
-    "addresses": _INTERFACE_FILES,
-    "routes": _INTERFACE_FILES,
-    "clients/mtu": _INTERFACE_FILES,
-    "clients/names": f"{_RESOLVER_FILES}|docker/daemon",
-    "clients/path": f"{_INTERFACE_FILES}|docker/daemon",
-    "firewall": "nftables|iptables/|ufw/|default/ufw|firewalld/|docker/daemon",
-    "sysctls": "sysctl|ufw/sysctl",
-    "containers": "docker/daemon",
-    "wireguard": "wireguard/",
-}
-"""The files in /etc that can explain a loss, by its part or ``PART/KIND``."""
 _NO_UPSTREAM = re.compile(
     r"(?i)ignoring nameserver|no (upstream )?servers (found|configured)|(query|forwarding) loop"
     r"|failed to (read|access) \S*resolv"
@@ -123,7 +110,7 @@ def read_failure_reason(runner: CommandRunner, host: str, name: str, manager: st
 
 def _service_script(name: str, manager: str) -> str:
     if manager == "systemd":
-        return _SH("unit", UNIT=shlex.quote(name), NAME=shlex.quote(_stem(name)))
+        return _SH("unit", UNIT=shlex.quote(name), NAME=shlex.quote(file_stem(name)))
     return _SH("container", ENGINE=manager, NAME=shlex.quote(name))
 
 
@@ -242,16 +229,7 @@ def explain(
         revisions = before.snaps.value or {}, after.snaps.value or {}
         refresh = describe_refresh(owner.split(".")[1], *revisions)
         text += f" ({refresh})" * bool(refresh)
-    files = _edited_files(owner, before) if problem.part != "killed" else []
-    if (problem.part, problem.kind) == ("behaviour", "groups"):
-        files = [path for path in before.edited.value or () if path == "/etc/group"] or files
-    rebooted = after is not None and HostStateChangesBuilder(before, after).rebooted
-    files = [path for path in files if not _was_loaded(path, owner, before, rebooted=rebooted)]
-    if rebooted:
-        files += (path for path in _edited_boot_settings(problem, before) if path not in files)
-    return (
-        f"{text} (edited since the previous boot: {join_first_names(files, 3)})" if files else text
-    )
+    return text + edit_hint(text, problem, before, after)
 
 
 def with_error_text(
@@ -306,52 +284,12 @@ def _without_client(line: str) -> str:
     return _PREFIX.sub("", re.sub(r", client: .*?(, upstream: \S+?)?(, host: .*)?$", r"\1", line))
 
 
-def _edited_files(owner: str, before: HostState) -> list[str]:
-    """Return a unit's files in /etc that changed during the boot before the fault."""
-    stem = re.escape(_stem(owner)) if "." in owner and " " not in owner else "(?!)"
-    stem = "fstab" if owner.endswith(".mount") else stem
-    return [it for it in before.edited.value or () if re.search(rf"/{stem}\b", it)]
-
-
 def _is_dns_answer(problem: StateRegression, before: HostState) -> bool:
     question = question_of(problem, before)
     return question is not None and question.protocol == "dns"
-
-
-def _edited_boot_settings(problem: StateRegression, before: HostState) -> list[str]:
-    """Return the edited files from which a boot sets up what is lost, outside any one service."""
-    pattern = _BOOT_SETTINGS.get(problem.part) or _BOOT_SETTINGS.get(
-        f"{problem.part}/{problem.kind}"
-    )
-    question = question_of(problem, before)
-    if question is not None and (question.protocol, question.name) == ("dns", "."):
-        pattern = _RESOLVER_FILES
-    edited = before.edited.value or ()
-    return [path for path in edited if pattern and re.match(f"/etc/({pattern})", path)]
-
-
-def _was_loaded(path: str, owner: str, before: HostState, *, rebooted: bool) -> bool:
-    """Return whether a unit started after a file's edit, and so has worked with it.
-
-    A start by hand does not test what a unit file or fstab says about the boot.
-    """
-    edited_at = (before.edit_times.value or {}).get(path)
-    if edited_at is None or (rebooted and path.startswith(("/etc/systemd/", "/etc/fstab"))):
-        return False
-    behaviour = before.behaviour.value
-    if behaviour is not None and owner in behaviour.services:
-        return edited_at < behaviour.unix_time(behaviour.services[owner].start)
-    unit = before.units.value.units.get(owner) if before.units.value else None
-    return unit is not None and unit.age_s is not None and edited_at < before.taken_at - unit.age_s
 
 
 def edited_access_files(before: HostState) -> list[str]:
     """Return the files that changed during the boot before the fault, and can lock a login out."""
     pattern = rf"{_NETWORK_FILES}|/etc/(ssh/sshd_config|fstab$|crypttab$|firewalld/)"
     return [it for it in before.edited.value or () if re.match(pattern, it)]
-
-
-def _stem(unit: str) -> str:
-    """Return the name under which a unit keeps its files, such as ``redis`` for redis-server."""
-    name = re.split(r"[@.]", unit)[0].removesuffix("-server")
-    return {"smbd": "samba", "nmbd": "samba", "named": "bind", "mariadb": "mysql"}.get(name, name)

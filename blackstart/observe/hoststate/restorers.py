@@ -172,9 +172,10 @@ def _is_at_work(
 
 
 def _is_owners_agent(unit: SystemdUnit, service: ServiceBehaviour | None) -> bool:
-    """Return whether a custom service runs as root, and is not just a compiled server."""
+    """Return whether a custom service runs as root, and is no compiled server or FUSE daemon."""
     if service is None or not (unit.local or unit.file in ("transient", "generated")):
         return False
     as_root = [name for name, program in service.processes.items() if "root" in program.accounts]
     is_script = any(INTERPRETER.fullmatch(name.partition(" ")[0]) for name in as_root)
-    return is_script or bool(as_root and not service.listeners)
+    serves = bool(service.listeners) or "/dev/fuse" in service.files
+    return is_script or bool(as_root and not serves)

@@ -208,8 +208,16 @@ def _fix_of(problem: StateRegression, baseline: PreRebootBaseline) -> str:
 def without_joined_checks(findings: Iterable[Finding], decision: GoNoGoDecision) -> list[Finding]:
     """Omit each failed check whose items are all lost, unless it adds a repair of its own.
 
-    A twin's loss replaces only the checks that predicted it.
+    A twin's loss replaces only the checks that predicted it. A check without items is omitted if a
+    loss repeats its whole problem, and so has its fix.
     """
+
+    def is_quoted(finding: Finding) -> bool:
+        return any(
+            loss.predicted_by == (finding.check,) and finding.problem in loss.problem
+            for loss in decision.blockers
+            if loss.target == finding.target
+        )
 
     def is_joined(finding: Finding) -> bool:
         has_repair = finding in decision.blockers and is_repair(finding.fix)
@@ -223,9 +231,8 @@ def without_joined_checks(findings: Iterable[Finding], decision: GoNoGoDecision)
         items = [
             {item, mount_unit(item)} if item.startswith("/") else {item} for item in finding.items
         ]
-        return (
-            finding.verdict is Verdict.FAIL and bool(items) and all(names & lost for names in items)
-        )
+        is_covered = all(names & lost for names in items) if items else is_quoted(finding)
+        return finding.verdict is Verdict.FAIL and is_covered
 
     return [finding for finding in findings if finding.path or not is_joined(finding)]
 

@@ -49,21 +49,33 @@ def question_of(problem: StateRegression, state: HostState) -> ServiceProbeReque
     return exchange.question if exchange and problem.part == "answers" else None
 
 
+def upstream_servers(problem: StateRegression, state: HostState) -> set[str]:
+    """Return the names and addresses to which a proxy passed a request that now fails."""
+    question = question_of(problem, state)
+    upstreams = question.upstreams if question else ()
+    of_network = (upstream for upstream in upstreams if not re.search(r"\bunix[:/]", upstream))
+    endpoints = (upstream.partition("/")[0] for upstream in of_network)
+    return {re.sub(r":\d+$", "", endpoint) for endpoint in endpoints} - {""}
+
+
 def backends_of(problem: StateRegression, state: HostState) -> list[str]:
     """Return the services on the same host to which a proxy passed a request that now fails."""
     question = question_of(problem, state)
     upstreams = filter(None, map(_UPSTREAM.search, question.upstreams if question else ()))
-    owners = (owner for match in upstreams for owner in _listening_at(state, *match.groups("")))
+    places = [match.groups("") for match in upstreams]
+    places = places or [("", server, "") for server in sorted(upstream_servers(problem, state))]
+    owners = (owner for place in places for owner in _listening_at(state, *place))
     return [] if problem.external else [o for o in dict.fromkeys(owners) if o != problem.owner]
 
 
 def _listening_at(state: HostState, path: str, host: str, port: str) -> Iterator[str]:
-    for key, container in (state.engines.value or {}).items():
-        published = (str(outer) for own in container.published.values() for _, outer in own)
-        if (
-            host in (container.name, key.rpartition("/")[2], *container.addresses)
-            or port in published
-        ):
+    containers = (state.engines.value or {}).items()
+    for key, container in containers:
+        if host in (container.name, key.rpartition("/")[2], *container.addresses):
+            yield f"container {key}"
+            return
+    for key, container in containers:
+        if port in (str(outer) for own in container.published.values() for _, outer in own):
             yield f"container {key}"
             return
     wanted = generalise(path).replace("/var/run/", "/run/") or f"{port}/tcp"

@@ -305,9 +305,9 @@ def _compare_peers(
                 now = ", ".join(new[peer].addresses) or "none"
                 text = f"container {key} names {peer} by the address {address}, which is now {now}"
                 fix = f"put both on a user-defined network, and use the name {new[peer].name}"
-                comparison.add_loss(
-                    "engines", text, fix, f"{key}/{peer}", before=address, after=now, final=True
-                )
+                effects = [f"{part}/of/container {key}" for part in ("answers", "behaviour")]
+                about = {"before": address, "after": now, "explains": effects}
+                comparison.add_loss("engines", text, fix, f"{key}/{peer}", final=True, **about)
 
 
 def _add_ended_job(comparison: HostStateChangesBuilder, part: str, key: str) -> None:

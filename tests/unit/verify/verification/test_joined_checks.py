@@ -114,3 +114,13 @@ def test_port_that_a_repair_has_reopened_is_no_loss_of_the_next_boot():
     for port, losses in ((80, 0), (81, 1)):
         older = PreRebootBaseline(snapshot=snapshot, missing=(f"firewall/{port}/tcp",))
         assert len(without_repairs(result, [older]).losses) == losses
+
+
+@pytest.mark.parametrize(("problem", "blockers"), [(f"{NGINX} has no user", 1), ("no time", 2)])
+def test_check_without_items_does_not_block_again_if_a_loss_quotes_it(home, problem, blockers):
+    home.more = [finding("can_start", Verdict.FAIL, problem, fix="correct it")]
+    home.run("verify --before reboot:nas")
+    home.broken.add(NGINX)
+    home.reboot()
+    lines = home.run("verify --after reboot").output.splitlines()
+    assert sum(line.startswith("blocker") for line in lines) == blockers
