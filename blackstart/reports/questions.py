@@ -36,7 +36,8 @@ class FailedReportItem:
     """An item that did not pass, or whose loss is tolerated. ``label`` is empty if it is unknown.
 
     ``machine`` and ``key`` identify it, so that an item that is both declared and compared counts
-    once. In a declared item, an empty one matches anything.
+    once. In a declared item, an empty one matches anything. A late item fails its row,
+    but counts as back.
     """
 
     question: VerdictCategory
@@ -44,6 +45,7 @@ class FailedReportItem:
     label: str = ""
     machine: str = ""
     key: str = ""
+    is_late: bool = False
 
     def is_reported_by(self, other: FailedReportItem) -> bool:
         """Return whether another item describes the same problem, at least as severely."""
@@ -185,6 +187,13 @@ class RecoveryMeasurements:
                     )
                 )
 
+    def add_late(self, service: str, suffix: str = "") -> None:
+        """Add a timed service that has failed its budget, unless it is listed as declared."""
+        question, name = _identify_service(service)
+        label = name if question is VerdictCategory.GUESTS else name + suffix
+        if not any((item.question, item.label) == (question, label) for item in self.items):
+            self.items.append(FailedReportItem(question, Verdict.FAIL, label, is_late=True))
+
     def add_monitors(self, results: MonitoringComparison) -> None:
         """Add the probes, targets and alerts of the owner's monitoring."""
         question = VerdictCategory.MONITORS
@@ -212,15 +221,16 @@ class RecoveryMeasurements:
         unread = [*dict.fromkeys(self.unread.get(question, ()))]
         # Most declared items are compared too, so a sum would claim more than was observed.
         prior_failures = self.prior_failures.get(question, [])
-        absent = len(items) + len(prior_failures)
-        total = max(self.declared[question], self.compared[question], absent)
+        late = sum(item.is_late for item in items)
+        absent = len(items) - late + len(prior_failures)
+        total = max(self.declared[question], self.compared[question], absent + late)
         verdicts = [Verdict.UNPROVEN if unread else Verdict.PASS, *(item.verdict for item in items)]
         details = [*_describe_items(items)]
         if prior_failures:
             details.append(f"{NOT_WORKING_BEFORE}: {join_first(prior_failures, MAX_NAMES)}")
         if unread:
             details.append(f"not read: {join_first(unread, MAX_NAMES)}")
-        if all(item.verdict is Verdict.PASS for item in items):
+        if all(item.verdict is Verdict.PASS or item.is_late for item in items):
             details += self._describe_returns(question, total - len(prior_failures))
         if self.untimed[question]:
             details.append(f"{self.untimed[question]} not timed")
@@ -290,13 +300,15 @@ def _unnamed_items(coverage: ComparisonCoverage, verdict: Verdict) -> Iterator[F
 
 def _describe_items(items: Sequence[FailedReportItem]) -> Iterator[str]:
     for verdict, word in _WORDS.items():
-        labels = [item.label for item in items if item.verdict is verdict]
+        labels = [item.label for item in items if item.verdict is verdict and not item.is_late]
         if labels:
             yield (
                 f"{word}: {join_first(labels, MAX_NAMES)}"
                 if all(labels)
                 else f"{len(labels)} {word}"
             )
+    if late := [item.label for item in items if item.is_late]:
+        yield f"late: {join_first(late, MAX_NAMES)}"
 
 
 def rows_of_boot(boot: ObservedBoot) -> tuple[VerdictCategoryRow, ...]:

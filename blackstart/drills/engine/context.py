@@ -72,6 +72,8 @@ class DrillContext:
     """The time of the injection, like ``began_at``, but in seconds since the epoch."""
     downtime_s: float = 0.0
     """The deliberate downtime, which budgets do not count: planned at first, and then measured."""
+    reboot_delay_s: float = 0.0
+    """The time of a slow shutdown or boot. Budgets count it, but the waits are extended by it."""
     reverted_at: float = 0.0
     ending: FaultEnding = FaultEnding.NOT_INJECTED
     recovery_ended_at: float = 0.0

@@ -95,6 +95,7 @@ def wait_for_hosts(drill: DrillContext) -> Recovery:
 
 def _subject_deadlines(drill: DrillContext, counted_from: float) -> dict[str, float]:
     extra_s = drill.plan.extra_downtime_s
+    counted_from += drill.reboot_delay_s
     return {
         subject.name: counted_from + extra_s.get(subject.name, 0.0) + subject.budget_s
         for subject in subjects_of(drill.site.inventory)

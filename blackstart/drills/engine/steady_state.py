@@ -184,7 +184,9 @@ class RecoveryWaiter:
         if guest_hosting_subject(self.site.inventory, subject) in self._lost:
             return False
         deadline = self.deadlines.get(subject)
-        return deadline is None or self.site.clock.monotonic() < deadline
+        # A subject that responds before its deadline may complete its hold time.
+        held_s = self.probes.held(subject) or 0.0
+        return deadline is None or self.site.clock.monotonic() - held_s < deadline
 
     def _unrecovered_subjects(self) -> tuple[str, ...]:
         subjects = sorted(self.probes.subjects())

@@ -29,6 +29,7 @@ from blackstart.drills.faults.boot_state import (
     LOOK,
     BootStatus,
     read_boot,
+    try_read_boot,
 )
 from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
@@ -187,6 +188,11 @@ class RebootFault:
         )
         is_silent = isinstance(proof, UnobservedFaultResult)
         return explain_moved_target(site, plan, proof) if is_silent else proof
+
+    def has_rebooted(self, site: SiteDrivers, plan: FaultPlan) -> bool:
+        """Return whether the node responds now, with a new boot ID."""
+        boot = try_read_boot(site, self.target)
+        return boot is not None and boot.boot_id != plan.state_before["boot_id"]
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Switch the node's outlet on if it may be off. Other reboots leave nothing to undo."""

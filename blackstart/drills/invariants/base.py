@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable
 
+from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.monitor_results import AlertingResult
@@ -59,6 +60,8 @@ class DrillEvidence:
     """
     alerting: AlertingResult | None = None
     """Whether and when the outage raised an alert, if the site has a monitor."""
+    reboot: RebootTimes | None = None
+    """How long the target took to shut down and to boot, if the fault rebooted a node."""
 
 
 class Invariant(Protocol):

@@ -34,6 +34,7 @@ class TargetFindingCollector:
     target: str
     measured_s: float | None = None
     _failed: list[str] = field(default_factory=list)
+    _late_causes: list[str] = field(default_factory=list)
     _unproven: list[str] = field(default_factory=list)
     _ill_before: list[str] = field(default_factory=list)
     _seen: list[str] = field(default_factory=list)
@@ -41,6 +42,11 @@ class TargetFindingCollector:
     def failed(self, reason: str) -> None:
         """Record a reason why the invariant does not hold."""
         self._failed.append(reason)
+
+    def late(self, reason: str, caused_by: str = "") -> None:
+        """Record a recovery after the budget, and the judgement that reports its cause, if any."""
+        self._failed.append(reason)
+        self._late_causes.append(caused_by)
 
     def unproven(self, reason: str) -> None:
         """Record a reason why the invariant could not be evaluated."""
@@ -79,12 +85,16 @@ class TargetFindingCollector:
         else:
             verdict, reasons = Verdict.PASS, [good]
         found = [*self._ill_before, *self._failed, *self._unproven]
+        is_late = verdict is Verdict.FAIL and len(self._late_causes) == len(found)
+        has_one_cause = is_late and len(set(self._late_causes)) == 1
         return Judgement(
             name=self.name,
             target=self.target,
             verdict=verdict,
             reason=_join_reasons(reasons),
             evidence=(*found, *self._seen),
+            is_late=is_late,
+            caused_by=self._late_causes[0] if has_one_cause else "",
             measured_s=self.measured_s,
         )
 

@@ -20,6 +20,7 @@ from blackstart.model.outages.samples import (
     longest_silence_s,
     why_samples_are_unreliable,
 )
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.durations import format_duration
 
 
@@ -92,12 +93,24 @@ def check_recovery_budget(
             evidence.min_healthy_s,
             fault_duration_s,
         )
+        reboot = evidence.reboot
         if not is_in_blast_radius(evidence, subject):
+            reboot = None
             found = _extend_to_outage(found, longest_outage(series, evidence))
         elif evidence.ran_on_twins:
             found = replace(found, timed=False)
         seen.append(found)
-        _compare_with_budget(findings, found, series.probe, budget_s, evidence.min_healthy_s)
+        described = f"{_describe_recovery(found)}, {_describe_budget(found, budget_s)}"
+        findings.seen(f"{series.probe}: {described}")
+        if found.timed and found.upper_s is not None and found.lower_s > budget_s:
+            is_delayed = reboot is not None and reboot.explains(found.lower_s, budget_s)
+            findings.late(
+                f"probe {series.probe} recovered late, {format_duration(found.lower_s)} after the "
+                f"fault; its budget is {format_duration(budget_s)}",
+                EngineVerdictReason.SLOW_REBOOT if is_delayed else "",
+            )
+        else:
+            _compare_with_budget(findings, found, series.probe, budget_s, evidence.min_healthy_s)
     return tuple(seen)
 
 
@@ -119,7 +132,6 @@ def _compare_with_budget(
 ) -> None:
     budget = format_duration(budget_s)
     lower = format_duration(found.lower_s)
-    findings.seen(f"{probe}: {_describe_recovery(found)}, {_describe_budget(found, budget_s)}")
     if found.timed and found.lower_s > budget_s:
         findings.failed(
             f"probe {probe} was still failing {lower} after the fault; its budget is {budget}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 
@@ -84,6 +85,11 @@ class HostOutages(Record):
     def is_late(self, outage: ServiceOutage) -> bool:
         """Return whether a service came back, but certainly after the host's budget."""
         return outage.upper_s is not None and outage.lower_s - self.excluded_s > self.budget_s
+
+    def is_late_because_of(self, outage: ServiceOutage, reboot: RebootTimes) -> bool:
+        """Return whether a late service would have been in time without a reboot's delay."""
+        recovery_s = outage.lower_s - self.excluded_s
+        return self.is_late(outage) and reboot.explains(recovery_s, self.budget_s)
 
     def describe_boot(self) -> str:
         """Say when the last service was back after an observed boot, or nothing if unknown."""

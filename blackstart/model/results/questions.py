@@ -55,6 +55,11 @@ def repeats_comparison(judgement: Judgement) -> bool:
     return judgement.name in ROW_INVARIANTS and judgement.target.startswith(ON_HOST)
 
 
+def is_symptom(judgement: Judgement) -> bool:
+    """Return whether another result of the same drill reports the cause of this one."""
+    return repeats_comparison(judgement) or bool(judgement.caused_by)
+
+
 class UnrecoveredItem(Record):
     """An item of a host that was not seen to come back.
 

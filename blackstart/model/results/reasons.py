@@ -90,6 +90,11 @@ class EngineVerdictReason(StrEnum):
         "With `--twin`: the twins booted twice without reaching the state of the real site.",
     )
     NOT_OFF = ("shutdown", "fail", "A node did not power off in time after its shutdown.")
+    SLOW_REBOOT = (
+        "reboot-time",
+        "fail",
+        "A node's shutdown or boot was so slow that something came back after its budget.",
+    )
     NOT_HEALED = ("healed", "fail", "The process that the fault killed did not restart in time.")
     NOT_REVERTED = (
         "reverted",

@@ -54,6 +54,8 @@ class Judgement(RecordWithFix):
         reason: The complete text for display, which ends with the fix if there is one.
         path: The failed item, as ``tolerate:`` names it.
         cause: The reason without the fix.
+        is_late: Whether the target came back, and failed only its budget.
+        caused_by: The name of another judgement of the drill that reports the cause.
     """
 
     name: str
@@ -64,6 +66,8 @@ class Judgement(RecordWithFix):
     path: str = Field(default="", exclude_if=not_)
     cause: str = Field(default="", exclude_if=not_)
     fix: str = Field(default="", exclude_if=not_)
+    is_late: bool = Field(default=False, exclude_if=not_)
+    caused_by: str = Field(default="", exclude_if=not_)
     measured_s: float | None = Field(default=None, exclude=True)
     """A time that forecasts use. A journal has it in a ``MEASURED`` step."""
 

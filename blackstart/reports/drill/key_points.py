@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
@@ -92,7 +92,9 @@ def describe_late_block(summary: DrillSummary) -> str:
 
 
 def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
-    """Yield the sentences that a page needs about a drill's test and its DHCP servers."""
+    """Yield the sentences that a page needs about a drill's reboot, test and DHCP servers."""
+    if summary.reboot is not None:
+        yield f"The node {summary.reboot.describe()}."
     if summary.several is not None:
         yield f"This test has one result for {summary.several}."
     if late_block := describe_late_block(summary):
@@ -111,8 +113,12 @@ def warnings_of(summary: DrillSummary) -> Iterator[str]:
         yield from server.warnings
     if summary.monitors is not None:
         yield from (*summary.monitors.warnings, *summary.alerting.warnings)
+    reboot = summary.reboot
+    if reboot is not None:
+        yield from (f"{reboot.node}: {text}" for text in reboot.warnings)
     for service in slowest_first(summary):
-        if service.is_late:
+        is_explained = reboot and service.host.is_late_because_of(service.outage, reboot)
+        if service.is_late and not is_explained:
             budget = format_duration(service.host.budget_s)
             yield (
                 f"{service} was back after {service.describe_return()}, "
@@ -186,7 +192,7 @@ def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str 
 def list_causes(summary: DrillSummary) -> list[str]:
     """Return each result behind a drill's verdict, without those that only sum up others."""
     results = summary.judgements_with(summary.verdict)
-    causes = [item for item in results if not repeats_comparison(item)] or results
+    causes = [item for item in results if not is_symptom(item)] or results
     return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
 
 

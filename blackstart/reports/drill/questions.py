@@ -121,9 +121,8 @@ def _declared_item(
 ) -> FailedReportItem:
     """Return a declared target that did not pass, identified as a host's comparison would."""
     target = judgement.target
-    item = FailedReportItem(
-        question, judgement.verdict, _name(_KINDS.get(judgement.name, ""), target)
-    )
+    label = _name(_KINDS.get(judgement.name, ""), target)
+    item = FailedReportItem(question, judgement.verdict, label, is_late=judgement.is_late)
     hosts = {subject.name: (subject.under or "").partition("/")[2] for subject in recorded.subjects}
     if judgement.name == "reservations-kept":  # it matches any address that is already reported
         return replace(item, label=f"a reservation on {target}")
@@ -158,6 +157,9 @@ def _add_times(
     for host in summary.services:
         own = () if is_dns_probed or host.host in timed else servers.get(host.host, ())
         measured.add_outages(host, own, _suffix(summary, host.host))
+        for outage in host.services:
+            if summary.reboot and host.is_late_because_of(outage, summary.reboot):
+                measured.add_late(outage.service, _suffix(summary, host.host))
     affected = {entry.question for entry in measured.returns}
     affected |= {item.question for item in measured.items}
     for question in {*_PROBED.values()} - affected:

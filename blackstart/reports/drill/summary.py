@@ -31,8 +31,9 @@ from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
-from blackstart.model.outages import service_outages
+from blackstart.model.outages import reboot_times, service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
+from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.outages.service_outages import HostOutages, Measure
 from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results import (
@@ -45,7 +46,7 @@ from blackstart.model.results import (
 from blackstart.model.results.dhcp_results import DhcpServerResult
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.multi_drill import MultiDrillResult
-from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
@@ -67,7 +68,7 @@ from blackstart.reports.drill.recovery_times import (
 from blackstart.runtime.permissions import write_private
 
 FILE_NAME = "summary.json"
-T = TypeVar("T", Forecast, ForecastScore)
+T = TypeVar("T", Forecast, ForecastScore, RebootTimes)
 
 
 class SummaryRecord(BaseModel):
@@ -148,6 +149,7 @@ class DrillSummary(SummaryRecord):
         memory: What a fault that filled memory did to its host and to the response times.
         monitors: What the owner's monitoring showed, and whether it raised an alert.
         workloads: The lost writes and failed requests of each workload and canary.
+        reboot: How long a rebooted node took to shut down and to boot.
         dhcp: The lease time, the renewals and the warnings of each declared DHCP server.
     """
 
@@ -200,6 +202,7 @@ class DrillSummary(SummaryRecord):
     block_after_boot: tuple[str, ...] = Field(default=(), exclude_if=not_)
     workloads: tuple[WorkloadResult, ...] = Field(default=(), exclude_if=not_)
     dhcp: tuple[DhcpServerResult, ...] = Field(default=(), exclude_if=not_)
+    reboot: RebootTimes | None = Field(default=None, exclude_if=not_)
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")
@@ -341,6 +344,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         block_after_boot=recorded.first_entry_data(BLOCK_AFTER_BOOT).get("targets", ()),
         workloads=recorded.first_entry_data(workloads.STEP).get("workloads", ()),
         dhcp=recorded.first_entry_data(dhcp_results.STEP).get("servers", ()),
+        reboot=_validate_or_none(RebootTimes, recorded.first_entry_data(reboot_times.STEP)),
         site=recorded.site,
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],
@@ -469,7 +473,7 @@ def _explain_verdict(recorded: RecordedDrill) -> str:
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
         return f"all {len(wrong)} results passed"
-    wrong = [item for item in wrong if not repeats_comparison(item)] or wrong
+    wrong = [item for item in wrong if not is_symptom(item)] or wrong
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
     causes = (f"{item.name} [{item.target}]: {item.problem}{more}" for item in wrong)
     return next(causes, "no invariant was evaluated")

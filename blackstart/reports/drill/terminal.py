@@ -195,7 +195,7 @@ def _describe_outcome(summary: DrillSummary) -> str:
     if causes == {EngineVerdictReason.SCENARIO}:
         is_failure = summary.verdict is Verdict.FAIL
         return "an assertion of the test failed" if is_failure else "the test ended with an error"
-    failed = len(summary.judgements_with(Verdict.FAIL))
+    failed = sum(not failure.caused_by for failure in summary.judgements_with(Verdict.FAIL))
     unproven = len(summary.judgements_with(Verdict.UNPROVEN))
     parts = [f"{failed} failed"] * bool(failed) + [f"{unproven} unproven"] * bool(unproven)
     return f"{', '.join(parts) or 'none proven'} of {total}"
@@ -236,6 +236,12 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if summary.memory is not None:
         yield LabelledOutputLine("memory", summary.memory.describe_memory(), brief=True)
         yield LabelledOutputLine("probes", summary.memory.describe_requests(), brief=True)
+    if summary.reboot is not None:
+        is_in_failure = any(
+            judgement.name == EngineVerdictReason.SLOW_REBOOT for judgement in summary.invariants
+        )
+        is_brief = bool(summary.reboot.delay_s) and not is_in_failure
+        yield LabelledOutputLine("reboot", summary.reboot.describe(), brief=is_brief)
     if summary.stop_s is not None:
         off = f"{summary.targets[0]} powered off {format_duration(summary.stop_s)}"
         yield LabelledOutputLine("shutdown", f"{off} after its shutdown command", brief=True)
@@ -256,6 +262,7 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         yield LabelledOutputLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
     wrong = [item for item in wrong if item.name != EngineVerdictReason.SAME_TEST]
+    wrong = [judgement for judgement in wrong if not judgement.caused_by]
     by_reason: dict[tuple[Verdict, str, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
     for item in shown:

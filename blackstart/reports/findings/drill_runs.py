@@ -21,7 +21,7 @@ from blackstart.model.results.fixes import (
     join_fixes,
 )
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
@@ -152,7 +152,7 @@ def run_of_drill(
 
 
 def _repeats_another(judgement: Judgement) -> bool:
-    return repeats_comparison(judgement) or judgement.name == EngineVerdictReason.SAME_TEST
+    return is_symptom(judgement) or judgement.name == EngineVerdictReason.SAME_TEST
 
 
 def _counts_passes(summary: DrillSummary) -> bool:

@@ -51,6 +51,6 @@ BROKEN = {
     ),
     "too late": (
         drill(answers=series(DHCP, (101.0, 171.0))),
-        "probe icmp dhcp/maas was still failing 70s after the fault; its budget is 60s",
+        "probe icmp dhcp/maas recovered late, 70s after the fault; its budget is 60s",
     ),
 }

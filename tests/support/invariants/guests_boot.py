@@ -24,7 +24,7 @@ BROKEN = {
     ),
     "too late": (
         with_series(good(), series("guest/box", (101.0, 171.0))),
-        "probe icmp guest/box was still failing 70s after the fault; its budget is 60s",
+        "probe icmp guest/box recovered late, 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(

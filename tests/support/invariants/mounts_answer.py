@@ -48,6 +48,6 @@ BROKEN = {
     ),
     "too late": (
         with_series(good(), series(MEDIA, (101.0, 171.0))),
-        "probe icmp mount/media was still failing 70s after the fault; its budget is 60s",
+        "probe icmp mount/media recovered late, 70s after the fault; its budget is 60s",
     ),
 }

@@ -27,7 +27,7 @@ BROKEN = {
     ),
     "too late": (
         with_series(good(), series("dns/ns", (101.0, 171.0))),
-        "probe icmp dns/ns was still failing 70s after the fault; its budget is 60s",
+        "probe icmp dns/ns recovered late, 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(

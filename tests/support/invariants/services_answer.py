@@ -13,7 +13,7 @@ BROKEN = {
     ),
     "too late": (
         with_series(good(), series(SHOP, (101.0, 171.0))),
-        "probe icmp service/shop was still failing 70s after the fault; its budget is 60s",
+        "probe icmp service/shop recovered late, 70s after the fault; its budget is 60s",
     ),
     "down at the end": (
         with_series(good(recovery_wait_ended_at=150.0), series(SHOP, (101.0, 999.0), ended=150.0)),

@@ -13,6 +13,7 @@ from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
+from blackstart.drills.engine.measurements.reboots import RebootTimer
 from blackstart.drills.engine.measurements.reservations import RefusedRenewalObserver
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
@@ -33,6 +34,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         DhcpLeaseObserver(drill),
         RefusedRenewalObserver(drill),
         service_outages,
+        RebootTimer(drill, service_outages),
         DrillMonitoringReader(drill, service_outages),
         DrillTestSuiteRunner(drill),
         AutomountProbeSuspender(drill),  # after the suites, which may trigger a mount

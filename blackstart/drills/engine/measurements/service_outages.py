@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
-from blackstart.model.outages.service_outages import RESOLVERS_STEP, STEP
+from blackstart.model.outages.service_outages import RESOLVERS_STEP, STEP, HostOutages
 
 
 @dataclass
@@ -18,6 +18,7 @@ class ServiceOutageRecorder(Measurement):
     resolvers: DnsOutageTimer
     last_return_s: float = 0.0
     """The seconds from the injection until the last service was back."""
+    outages: tuple[HostOutages, ...] = ()
 
     def wait(self, recovery: Recovery) -> None:
         """Wait for the resolvers, and journal all outages. The timing of twins means nothing."""
@@ -33,6 +34,7 @@ class ServiceOutageRecorder(Measurement):
             drill.follow_ups.dhcp_clients,
         )
         outages = [*self.resolvers.add_to(self.pods.refine(read_outages))]
+        self.outages = tuple(outages)
         times = (service.upper_s or 0.0 for host in outages for service in host.services)
         self.last_return_s = max(times, default=0.0)
         if outages:

@@ -187,7 +187,7 @@ def test_guest_boot_check_fails_when_any_probe_of_a_guest_recovers_too_late() ->
     evidence = good(probe_series=(*good().probe_series, slow))
     verdict, reason = box(evidence)
     assert verdict is FAIL
-    assert reason == "probe agent box was still failing 80s after the fault; its budget is 60s"
+    assert reason == "probe agent box recovered late, 80s after the fault; its budget is 60s"
 
 
 def test_guest_boot_check_truncates_a_long_message_but_keeps_all_evidence_lines() -> None:

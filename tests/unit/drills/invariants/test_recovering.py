@@ -75,7 +75,7 @@ SILENT = series("guest/box", ended=190.0)
         (series("guest/box"), {}, "pass", "no probe failed, budget 30s"),
         (box(130), {}, "pass", "recovered after 29s to 30s, budget 30s"),
         (box(131), {}, "unproven", "recovered after 30s to 31s...of 30s"),
-        (box(132), {}, "fail", "failing 31s after the fault; its budget is 30s"),
+        (box(132), {}, "fail", "late, 31s after the fault; its budget is 30s"),
         (box(140), {"fault_duration_s": 10}, "pass", "29s to 30s..."),
         (
             box(140),
@@ -88,7 +88,7 @@ SILENT = series("guest/box", ended=190.0)
         (box(195), {"ran_on_twins": True}, "unproven", "only 5.0s of the 10s hold time..."),
         (SILENT, {}, "unproven", "stopped reporting results before the drill ended"),
         (FAR, {"ran_on_twins": True}, "fail", "its budget is 30s"),
-        (FAR, {"fault_duration_s": 50}, "fail", "failing 39s after the fault..."),
+        (FAR, {"fault_duration_s": 50}, "fail", "late, 39s after the fault..."),
         (FAR, {"fault_duration_s": 50, "budget_s": 40}, "unproven", "39s to 41s..."),
         (series("guest/far", (101.0, 999.0)), {}, "fail", ""),
         (series("guest/far", (101.0, 195.0)), {"budget_s": 99}, "unproven", "hold time..."),
