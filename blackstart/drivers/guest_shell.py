@@ -28,6 +28,8 @@ from blackstart.pace import paced_seconds, timeout_factor
 
 HOST_S = paced_seconds(15)
 """The time allowed for ``pct`` or ``qm`` itself, on top of the command's timeout."""
+MAX_READ_S = max(600, paced_seconds(120))
+"""The longest timeout of a read in a guest, where a script's sections would add up to hours."""
 _TIMED_OUT = 124  # timeout(1)
 _RAN = "blackstart-exit-status:"
 AT_ONCE = 4
@@ -54,13 +56,14 @@ class GuestCommandRunner:
     ``kind`` is ``incus``, ``libvirt``, or on Proxmox VE ``lxc`` or ``qemu``; ``attach`` runs what
     ``pct exec`` would, without the second that Perl takes to start. The command is passed as an
     argument, so keep it to a few tens of kilobytes. ``stdin`` or ``data`` is streamed; qm(1)
-    accepts at most 1 MiB.
+    accepts at most 1 MiB. ``max_timeout_s`` caps each timeout, after its scaling for a slow node.
     """
 
     runner: CommandRunner
     node: str
     vmid: GuestId
     kind: str
+    max_timeout_s: float = math.inf
 
     def line(self, command: str, *, timeout_s: float, has_input: bool = False) -> str:
         """Return the command line that the node runs to execute ``command`` in the guest."""
@@ -100,7 +103,9 @@ class GuestCommandRunner:
         runner.
         """
         data = stdin.encode() if stdin else data
-        in_guest_s = timeout_s * timeout_factor(self.node)
+        factor = timeout_factor(self.node)
+        timeout_s = min(timeout_s, self.max_timeout_s / factor)
+        in_guest_s = timeout_s * factor
         line = self.line(command, timeout_s=in_guest_s, has_input=data is not None)
         encoded = None if data is None else b64encode(data).decode()
         result = self.runner.run(self.node, line, timeout_s=timeout_s + HOST_S, stdin=encoded)
@@ -122,7 +127,7 @@ class GuestCommandRunner:
 
 
 class GuestRunnerViaHypervisor:
-    """A ``CommandRunner`` for the guests of an inventory, which follows a guest that migrates."""
+    """A ``CommandRunner`` for reads in an inventory's guests, which follows one that migrates."""
 
     def __init__(self, inventory: Inventory, runner: CommandRunner) -> None:
         self._inventory, self._runner = inventory, runner
@@ -169,7 +174,9 @@ class GuestRunnerViaHypervisor:
             kind = str(own.tool.kind) if api == "proxmox" else api
             others = proxmox_cluster_members(inventory) if api == "proxmox" else ()
             nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
-            return [GuestCommandRunner(self._runner, node, own.id, kind) for node in nodes]
+            return [
+                GuestCommandRunner(self._runner, node, own.id, kind, MAX_READ_S) for node in nodes
+            ]
         raise Rejected(f"{name}: the guest has no ssh login, and {why}")
 
 

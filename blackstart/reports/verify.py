@@ -682,7 +682,9 @@ def _headline(report: VerifyReport) -> str:
         f"{len(decision.not_applicable)} not applicable" * bool(decision.not_applicable),
     ]
     operation = ("after the " if report.after else "") + _describe_operation(decision.act)
-    return f"{operation}{f' on {site}' * bool(site)}: {', '.join(filter(None, counted))}"
+    if site and site != (decision.act or "").partition(":")[2]:
+        operation += f" on {site}"
+    return f"{operation}: {', '.join(filter(None, counted))}"
 
 
 def _describe_operation(act: str | None) -> str:

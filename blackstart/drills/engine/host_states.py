@@ -85,6 +85,8 @@ class DrillHostStates:
 
     def read_baselines(self, previous: PreviousDrillFactsCache | None = None) -> None:
         """Read each host twice. A host that does not answer is recorded with its error."""
+        for reader in self._readers.values():
+            reader.progress = self.log.waiting
         if self._readers:
             self._read_host_baselines(previous or PreviousDrillFactsCache())
         began = self.site.clock.monotonic()

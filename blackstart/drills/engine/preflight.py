@@ -137,6 +137,14 @@ def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
     return plan.without_user_instructions() if site.twin else plan
 
 
+def _is_kept_off(inventory: Inventory, facts: Callable[[], SiteFacts], name: str) -> bool:
+    """Return whether a name is that of a guest which is declared off, and is stopped."""
+    if name not in inventory.guests or inventory.guests[name].running:
+        return False
+    guest = facts().guests.get(name)
+    return guest is not None and guest.status.value == "stopped"
+
+
 def _unresponsive_subjects(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     """Yield the hosts, running guests, mounts and MAAS that did not respond."""
     for name, host in facts.hosts.items():
@@ -214,7 +222,7 @@ class DrillPreflight(DrillComponent):
             site = replace(self.site, recent_services=CachedServicesSource(self.site))
             self._plan_faults(replace(site, facts=facts))
             for plan in drill.plans:
-                self._show_plan(plan)
+                self._show_plan(plan, facts)
             self._warn_of_blockers()
             drill.before = with_undeclared_guests_before(
                 site.inventory, self._retry_if_silent(facts()), drill.plans
@@ -362,9 +370,11 @@ class DrillPreflight(DrillComponent):
         timer_id = f"{name[:54]}-{number}" if number else name[:60]
         return replace(plan, deadman=DeadManTimer(timer_id, plan.undo_host or plan.target, lease_s))
 
-    def _show_plan(self, plan: FaultPlan) -> None:
+    def _show_plan(self, plan: FaultPlan, facts: Callable[[], SiteFacts]) -> None:
         """Display a plan's blast radius, ending, predictions, timer and rescue commands."""
-        radius = ", ".join(plan.blast_radius) or "nothing"
+        inventory = self.site.inventory
+        affected = (name for name in plan.blast_radius if not _is_kept_off(inventory, facts, name))
+        radius = ", ".join(affected) or "nothing"
         data = {"fault": plan.fault, "target": plan.target, "radius": radius}
         self.log.note(
             ProgressMessage(f"blast radius: {radius}", ProgressMessageKind.BLAST_RADIUS, **data)

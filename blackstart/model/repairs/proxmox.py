@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from shlex import quote
 
 from blackstart.model.repairs.kind import FixKind, Proof
@@ -103,10 +104,15 @@ FORCE_QUORUM = FixKind(
 def create_vm_drive(vmid: int, key: str, drive: str, *, replace: bool = False) -> Fix:
     """Return advice to allocate an EFI disk or a cloud-init drive.
 
-    Without ``replace``, the command does nothing if the guest has that drive.
+    The command does nothing if the guest has that drive or, with ``replace``, if its volume exists.
     """
     if replace:
-        fix = CREATE_VM_DRIVE.fix(*_replace_drive_commands(vmid, key, drive))
+        conditions = (
+            f"volume=$(qm config {vmid} | grep ^{key}: | cut -d' ' -f2 | cut -d, -f1)",
+            'volumes=$(pvesm list "${volume%%:*}")',
+            '! echo "$volumes" | grep -qwF "$volume"',
+        )
+        fix = _replace_drive_if(conditions, vmid, key, drive)
         return fix.as_advice(f"if the volume of {key} is lost")
     has_drive = f"qm config {vmid} | grep -q ^{key}:"
     create = f"qm set {vmid} --{key} {quote(drive)}"
@@ -125,12 +131,12 @@ def replace_missing_vm_drive(vmid: int, key: str, drive: str, *, missing: str) -
         f"volumes=$(pvesm list {quote(storage)})",
         f'! echo "$volumes" | grep -qwF {quote(missing)}',
     )
-    commands = " && ".join(_replace_drive_commands(vmid, key, drive))
+    return _replace_drive_if(conditions, vmid, key, drive)
+
+
+def _replace_drive_if(conditions: Iterable[str], vmid: int, key: str, drive: str) -> Fix:
+    commands = f"qm set {vmid} --delete {key} && qm set {vmid} --{key} {quote(drive)}"
     return CREATE_VM_DRIVE.fix(f"if {' && '.join(conditions)}; then {commands}; fi")
-
-
-def _replace_drive_commands(vmid: int, key: str, drive: str) -> tuple[str, str]:
-    return f"qm set {vmid} --delete {key}", f"qm set {vmid} --{key} {quote(drive)}"
 
 
 def set_storage_option(storage: str, key: str, *values: str) -> Fix:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -141,6 +141,7 @@ class HostStateReader:
         is_brief: Omit what a drill's comparison does not use: the details of idle units, and the
             edited files and unsaved changes in any state but a baseline.
         site_names: The DNS names that the inventory declares.
+        progress: Receives a line for each guest that is slow to read.
     """
 
     runner: CommandRunner
@@ -152,6 +153,7 @@ class HostStateReader:
     has_python: bool = True
     is_brief: bool = False
     site_names: Sequence[str] = ()
+    progress: Callable[[str], None] = lambda _: None
     _refused_names: dict[str, tuple[str, ...]] = field(default_factory=dict)
     _refused: dict[str, ServiceProbeExchange] = field(default_factory=dict)
     _locked: set[str] = field(default_factory=set)

@@ -14,6 +14,7 @@ from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
+from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
 from blackstart.observe.hoststate.model import (
     HostState,
     StateReadError,
@@ -41,7 +42,9 @@ class HostAndGuestStateReader(HostStateReader):
             self.latest_baseline = None
         state = super().read(baseline, last=last)
         if self.guests:
-            state = self.guests.add_guests(state, baseline=baseline, last=last)
+            state = self.guests.add_guests(
+                state, baseline=baseline, last=last, progress=self.progress
+            )
         if self.cluster_views and baseline is not None:
             state = with_present_clusters(self.cluster_views, state, baseline)
         return state
@@ -54,7 +57,9 @@ class HostAndGuestStateReader(HostStateReader):
 
     def _read_again(self, first: HostState) -> HostState:
         state = super()._read_again(first)
-        return self.guests.add_guests(state, first=first) if self.guests else state
+        if self.guests:
+            state = self.guests.add_guests(state, first=first, progress=self.progress)
+        return state
 
 
 @dataclass
@@ -66,7 +71,8 @@ class GuestStateReader(HostAndGuestStateReader):
 
     def read_baseline(self, first: HostState | None = None) -> HostState:
         """Read the state twice, and mark the unreadable parts as unavailable."""
-        state = super().read_baseline(first)
+        with reporting_slow_read(self.progress, f"the guest {self.host}"):
+            state = super().read_baseline(first)
         unavailable = {
             part: StateReadError.unavailable(why).as_part(getattr(state, part).source)
             for part, why in state.unread.items()
@@ -77,10 +83,11 @@ class GuestStateReader(HostAndGuestStateReader):
 
     def read(self, baseline: HostState | None = None, *, last: bool = False) -> HostState:
         """Read the state. Raises ``DriverError``, also if the guest does not run Linux."""
-        if baseline is None:
-            self.latest_baseline = None
-            identify(self.runner, self.host)
-        return super().read(baseline, last=last)
+        with reporting_slow_read(self.progress, f"the guest {self.host}"):
+            if baseline is None:
+                self.latest_baseline = None
+                identify(self.runner, self.host)
+            return super().read(baseline, last=last)
 
 
 def reader_for(

@@ -115,9 +115,10 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     injected, directory = summary.marks.injected_at is not None, recorded.directory
     fault = f"{summary.fault} {', '.join(summary.targets)}".rstrip()
     started = f"started {summary.formatted_start_time}"
+    place = "" if summary.targets == (summary.site,) else f" on {summary.site}"
     yield LabelledOutputLine(
         "fault",
-        f"{fault} on {summary.site}{'' if injected else ', not injected'}; "
+        f"{fault}{place}{'' if injected else ', not injected'}; "
         f"the drill {started} and took {format_duration(summary.duration_s)}",
     )
     yield from _strength_lines(summary, fault)

@@ -77,6 +77,8 @@ def observe_site(
     latest = {host: own.latest.state for host, own in memories.items() if own.latest}
     good = {host: own.good[-1].snapshot.state for host, own in memories.items() if own.good}
     peers = site_peers(inventory, latest) | site_peers(inventory, latest | good)
+    for reader in (site.state_readers or {}).values():
+        reader.progress = report
     observers = {
         host: HostObserver(
             inventory,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.guest_shell import GuestCommandRunner
+from blackstart.drivers.guest_shell import MAX_READ_S, GuestCommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
@@ -23,6 +23,7 @@ from blackstart.observe.hoststate.guests.screenshots import (
     read_screen,
     with_screen,
 )
+from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
 from blackstart.observe.hoststate.logs import clean, read_logs
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -44,7 +45,7 @@ def guest_runner(runner: CommandRunner, node: str, guest: GuestState) -> GuestCo
     kind: str = guest.manager
     if guest.manager == "proxmox":
         kind = "qemu" if guest.is_vm else "attach"
-    return GuestCommandRunner(runner, guest.node or node, guest.id, kind)
+    return GuestCommandRunner(runner, guest.node or node, guest.id, kind, MAX_READ_S)
 
 
 def identify(runner: CommandRunner, guest: str) -> bool:
@@ -84,10 +85,11 @@ class HypervisorReader:
         baseline: HostState | None = None,
         first: HostState | None = None,
         last: bool = False,
+        progress: Callable[[str], None] = lambda _: None,
     ) -> HostState:
         """Return ``state`` with its guests.
 
-        The options are those of ``HostStateReader``'s methods.
+        The options are those of ``HostStateReader`` and its methods.
         """
         earlier = guests_of(baseline) if baseline else {}
         if not (state.guests.value or earlier):
@@ -99,8 +101,13 @@ class HypervisorReader:
         guests = report.guests | self._follow(earlier, report.guests, since)
         guests = {key: self.scope.annotate(guest) for key, guest in guests.items()}
         guests |= self._read_screens(earlier, guests)
+
+        def read_inside(guest: GuestState) -> tuple[GuestState, HostState]:
+            with reporting_slow_read(progress, guest.label):
+                return self._read_inside(guest, baseline, first, last=last)
+
         reads = {
-            key: partial(self._read_inside, guest, baseline, first, last=last)
+            key: partial(read_inside, guest)
             for key, guest in guests.items()
             if guest.is_seen_running and not (guest.not_entered or guest.has_reader)
             if (key in baseline.guest_states if baseline else not guest.is_temporary)

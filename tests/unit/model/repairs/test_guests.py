@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from blackstart.model.repairs.guests import GuestCommands
-from blackstart.model.repairs.proxmox import clear_ha_error, run_replication
+from blackstart.model.repairs.proxmox import clear_ha_error, create_vm_drive, run_replication
 from blackstart.model.results.fixes import label_of
 from blackstart.model.snapshots.cluster import ClusterDefect
 from blackstart.observe.clusters.rules import label_fix_with_machine
@@ -48,3 +48,21 @@ def test_fix_of_a_cluster_defect_keeps_its_kind_in_json():
     loaded = ClusterDefect.model_validate_json(defect.model_dump_json())
     data = label_fix_with_machine("pve1", loaded.fix).data
     assert (data.kinds, data.host) == (("run-replication",), "pve1")
+
+
+@pytest.mark.parametrize(
+    ("listing", "changes"),
+    [("echo local:vm-100-disk-1", 0), ("false", 0), ("echo local:vm-100-disk-10", 2)],
+    ids=["present", "storage offline", "missing"],
+)
+def test_drive_is_replaced_only_if_its_volume_is_missing(listing, changes):
+    fix = create_vm_drive(100, "efidisk0", "local:0", replace=True)
+    script = f"""
+        qm() {{ [ "$1" = set ] && echo set >&2 || echo efidisk0: local:vm-100-disk-1,size=4M; }}
+        pvesm() {{ [ "$2" = local ] && {listing}; }}
+        {fix.data.command_line}
+    """
+    result = subprocess.run(
+        ["bash", "-c", script], capture_output=True, text=True, timeout=30, check=False
+    )
+    assert result.stderr.split() == ["set"] * changes

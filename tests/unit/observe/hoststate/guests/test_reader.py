@@ -1,15 +1,21 @@
 """A hypervisor's reader enters each guest that nobody else reads, several at a time."""
 
 import json
+import re
 import threading
+from contextlib import suppress
 
 import pytest
 
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.guest_shell import MAX_READ_S
+from blackstart.errors import Rejected
 from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.guests import slow_reads
 from blackstart.observe.hoststate.guests.model import GuestActivity
-from blackstart.observe.hoststate.guests.reader import AT_ONCE, HypervisorReader
+from blackstart.observe.hoststate.guests.reader import AT_ONCE, HypervisorReader, guest_runner
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
+from blackstart.pace import longer_timeouts
 from tests.support.sites.guests_without_ssh import site
 from tests.support.states.host_states import state
 from tests.support.states.hypervisor_states import BOOTED, container, vm
@@ -67,3 +73,33 @@ def test_excluded_guest_is_recorded_without_running_a_command_inside_it(
     node = Node(guest)
     assert guest.key in node.read(site(**options), enters_declared).hypervisor.value.guests
     assert node.commands == [remote.COMMAND]
+
+
+def test_no_read_in_a_virtual_machine_may_last_for_hours():
+    node = Node()
+    with longer_timeouts({"a": 8}), suppress(Rejected):
+        guest_runner(node, "a", vm()).run("100", "true", timeout_s=1400)
+    timeout_s = int(re.search(r"--timeout (\d+)", node.commands[0])[1])
+    assert MAX_READ_S <= timeout_s < MAX_READ_S + 60
+
+
+def test_guest_is_named_while_its_read_is_slow(monkeypatch):
+    monkeypatch.setattr(slow_reads, "SLOW_READ_S", 0.0)
+    lines = []
+    is_reported = threading.Event()
+
+    def progress(line):
+        lines.append(line)
+        is_reported.set()
+
+    class SlowNode(Node):
+        def run(self, host, command, **options):
+            assert command == remote.COMMAND or is_reported.wait(30)
+            return super().run(host, command, **options)
+
+    guest = container()
+    node = SlowNode(guest)
+    reader = HypervisorReader(node, GuestInspectionScope(site(), "a", True))
+    reader.add_guests(state(guests=(guest.key,)), progress=progress)
+    (line,) = lines
+    assert guest.label in line
