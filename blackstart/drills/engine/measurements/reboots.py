@@ -56,19 +56,20 @@ class RebootTimer(Measurement):
         drill = self.drill
         if self.site.twin or not isinstance(drill.fault, RebootFault):
             return
-        if drill.ending.awaits_recovery or (
-            self._has_missed_login and drill.fault.has_rebooted(self.site, drill.plan)
-        ):
-            self._times = self._measure(drill.plan.target)
+        node = drill.plan.target
+        if drill.ending.awaits_recovery:
+            self._times = self._measure(node)
             drill.reboot_delay_s = self._times.delay_s
-            if self._times.delay_s and drill.ending.awaits_recovery:
-                self.log.notice(f"{self._describe(self._times)}; waiting longer for what is late")
+            if self._times.delay_s:
+                self.log.notice(self._describe(self._times))
+        elif self._has_missed_boot(node) and drill.fault.has_rebooted(self.site, drill.plan):
+            self._times = self._measure(node)
 
-    @property
-    def _has_missed_login(self) -> bool:
-        """Return whether the drill gave up on the node at the end of its boot budget."""
+    def _has_missed_boot(self, node: str) -> bool:
+        """Return whether the drill gave up waiting for a node whose journal it can read."""
         names = {judgement.name for judgement in self.log.verdicts}
-        return self._login_s is None and EngineVerdictReason.NO_EFFECT in names
+        has_given_up = self._login_s is None and EngineVerdictReason.NO_EFFECT in names
+        return has_given_up and node in self.drill.hosts.baselines
 
     def _measure(self, node: str) -> RebootTimes:
         budget_s = self.site.inventory.nodes[node].boot_budget
@@ -101,7 +102,8 @@ class RebootTimer(Measurement):
             return None, None
         journal = past_boots(self.site, [node])[node].value
         boots = journal.boots if journal else ()
-        return boots[-2].shutdown if len(boots) > 1 else None, boots[-1] if boots else None
+        shutdown = boots[-2].shutdown if len(boots) > 1 else None
+        return shutdown, boots[-1] if boots else None
 
     def add_evidence(self, evidence: DrillEvidence) -> DrillEvidence:
         """Return the evidence with the times, from which invariants attribute a late recovery."""
@@ -129,7 +131,9 @@ class RebootTimer(Measurement):
 
     def _find_late(self, times: RebootTimes) -> Iterator[str]:
         """Yield the names of what would have met its budget without the delay."""
-        if self._has_missed_login and times.delay_s:
+        budget_s = self.site.inventory.nodes[times.node].boot_budget
+        total_s = (times.shutdown_s or 0.0) + times.boot_s
+        if self._login_s is None and times.explains(total_s, budget_s):
             yield times.node
         for judgement in self.log.verdicts:
             if judgement.caused_by == EngineVerdictReason.SLOW_REBOOT:
