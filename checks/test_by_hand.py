@@ -1,7 +1,7 @@
 """Check that changes made by hand on a running host survive a reboot.
 
 Reads /var/lib/systemd/linger, users' cgroups, iSCSI records and sessions, ``zfs get``, /proc/sys,
-``ip route``, ``ip rule``, the firewall, ``ss -ltnp``, and files and scripts in /etc.
+``ip route``, ``ip rule``, the firewall, and files and scripts in /etc.
 """
 
 from __future__ import annotations
@@ -25,7 +25,6 @@ from blackstart.facts import (
     FstabLine,
     HostBootFacts,
     IscsiSession,
-    ManuallyStartedProcess,
     MountedFilesystem,
 )
 from blackstart.helpers.boot import CUSTOM_UNIT_DIRECTORIES, TRUENAS_MIDDLEWARE_UNIT, enable_linger
@@ -315,38 +314,6 @@ def _sysctl_fix(setting: str) -> str:
     name, _, value = setting.partition("=")
     # The unsaved rules omit some tables, so only a boot shows that the forwarding rules return.
     return persist_sysctl_fix(name, value, loses_filter=True)
-
-
-def _server_unit_fix(server: ManuallyStartedProcess) -> str:
-    """Return advice for a unit. The host shows the command line, which may contain a password."""
-    return Fix.advice(
-        f"unless something else starts {server.name} at boot, give it an enabled unit in "
-        "/etc/systemd/system, with its user, command line and working directory",
-        f"ps -ww -o user,args {server.pid}",
-        needs_root=False,
-    )
-
-
-@pytest.mark.claim(severity="warning", breaks="boot")
-def test_nothing_serves_from_a_login(host: str, host_boot_facts: BootFactsByHost) -> None:
-    """No server process was started by hand.
-
-    A server that was left running with nohup, screen, tmux, PM2 or systemd-run is not started at
-    boot.
-    """
-    boot = HostBootView(host_boot_facts, host)
-    found = boot.manual_processes
-    description = ", ".join(f"{item.name} at {item.address}" for item in found.left)
-    fix = join_fixes(map(_server_unit_fix, {it.pid or it.name: it for it in found.left}.values()))
-    # Something may start the same program at boot, which the program's name alone does not show.
-    if found.left and (maybe := [*found.restarters, *_finished_custom_units(boot.facts)]):
-        text = f"cannot tell whether {', '.join(maybe)} starts {description} at boot"
-        raise Unproven(text, fix=fix)
-    boot.expect(
-        not found.left,
-        f"these servers were started by hand, and will not start at boot: {description}",
-        fix=fix,
-    )
 
 
 VIRTUAL_KINDS = ("macvlan", "ipvlan", "vlan", "bond", "dummy", "wireguard")

@@ -1,7 +1,8 @@
 """Check that running services rely on nothing that the next boot resets.
 
 Reads the permissions and times of sockets, devices and directories in /run, the groups and open
-files of services, the mounts and addresses of containers, udev's database, and boot scripts.
+files of services, the mounts and addresses of containers, udev's database, ``ss -ltnp``, crontabs
+and boot scripts.
 """
 
 from __future__ import annotations
@@ -10,9 +11,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from blackstart.checking import BootFactsByHost, boot_facts, expect, value_of
+from blackstart.checking import BootFactsByHost, Unproven, boot_facts, expect, value_of
 from blackstart.facts import HostState
-from blackstart.helpers.boot import expect_no_lost_changes, state_of
+from blackstart.helpers.boot import expect_no_lost_changes, expect_no_manual_servers, state_of
 from blackstart.helpers.docker import find_dynamic_address_uses
 
 pytestmark = pytest.mark.check
@@ -47,7 +48,23 @@ def test_services_rely_on_no_doubtful_change(
     expect_no_lost_changes(host, host_boot_facts, host_states, certain=False)
 
 
-@pytest.mark.claim(severity="warning", breaks="boot")
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_nothing_serves_from_a_login(
+    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
+) -> None:
+    """No server was started by hand, unless a working ``@reboot`` job starts it too.
+
+    A server that was left running with nohup, screen, tmux, PM2 or systemd-run is not started at
+    boot.
+
+    Notes: A job is resolved as cron would run it: in its user's home, with cron's PATH or that of
+    the crontab, and through ``cd``, ``&&`` and shell scripts. If another job or a unit might start
+    the server, the result is unproven without blocking. Not checked: UDP and loopback servers.
+    """
+    expect_no_manual_servers(host, host_boot_facts, host_states)
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
 def test_containers_are_not_reached_by_dynamic_addresses(
     host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
 ) -> None:
@@ -56,22 +73,26 @@ def test_containers_are_not_reached_by_dynamic_addresses(
     Containers get their addresses in the order in which they start, which differs between boots.
 
     Notes: Covers containers' environments and commands, and the upstreams in the configuration of
-    web servers. The only container on a network keeps its address.
+    web servers. The only container on a network keeps the first address. If a program such as
+    docker-gen may rewrite the address, the result is unproven without blocking.
     """
-    state = state_of(host, boot_facts(host_boot_facts, host), host_states)
-    value_of(state.engines)
+    try:
+        state = state_of(host, boot_facts(host_boot_facts, host), host_states)
+        value_of(state.engines)
+    except Unproven as error:
+        raise Unproven(error.problem, because=error.because, blocks=False) from None
     uses = find_dynamic_address_uses(state)
-    expect(
-        not uses,
-        "; ".join(
-            f"{use.user} reaches container {use.container} at {use.address}, which may be another "
-            "container's address after a boot"
-            for use in uses
-        ),
-        evidence=state.engines.source,
-        fix="; ".join(
-            f"give {name} a fixed address, or reach it by its name or by a published port"
-            for name in dict.fromkeys(use.container for use in uses)
-        ),
-        items=(use.item for use in uses),
+    certain = [use for use in uses if not use.doubt]
+    problem = "; ".join(
+        f"{use.user} reaches container {use.container} at {use.address}, which is not fixed and "
+        f"can change at a boot{f', unless {use.doubt}' if use.doubt else ''}"
+        for use in certain or uses
     )
+    fix = "; ".join(
+        f"give {name} a fixed address, or reach it by its name or by a published port"
+        for name in dict.fromkeys(use.container for use in certain or uses)
+    )
+    items = (use.item for use in certain)
+    expect(not certain, problem, evidence=state.engines.source, fix=fix, items=items)
+    if uses:
+        raise Unproven(problem, fix=fix, blocks=False)

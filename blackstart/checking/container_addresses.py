@@ -11,15 +11,21 @@ from blackstart.observe.hoststate.model import HostState
 
 _IPV4 = re.compile(r"\d+\.\d+\.\d+\.\d+")
 _DNAT_TARGET = re.compile(r"(?i)dnat\b.*?(\d+\.\d+\.\d+\.\d+)")
+_GENERATORS = re.compile("nginx-proxy(?!-manager)|docker-gen|caddy-docker-proxy|dokku|coolify")
+"""Matches the images and units that write containers' addresses into a proxy's configuration."""
 
 
 class DynamicAddressUse(NamedTuple):
-    """A ``user`` of a container's address; ``item`` is the name under which it can be accepted."""
+    """A ``user`` of a container's address; ``item`` is the name under which it can be accepted.
+
+    ``doubt`` is what would prevent a loss, to follow "unless".
+    """
 
     user: str
     item: str
     container: str
     address: str
+    doubt: str = ""
 
 
 def find_dynamic_address_uses(state: HostState) -> list[DynamicAddressUse]:
@@ -36,13 +42,29 @@ def find_dynamic_address_uses(state: HostState) -> list[DynamicAddressUse]:
         if address not in container.fixed_addresses
     }
     members = Counter(address.rpartition(".")[0] for address in dynamic)
-    uses = (
-        DynamicAddressUse(user, item or dynamic[address], dynamic[address], address)
-        for user, item, address in _named_addresses(state)
-        if address in dynamic and item != dynamic[address]
-        if members[address.rpartition(".")[0]] > 1 or not address.endswith(".2")
-    )
+    uses = []
+    for user, item, address in _named_addresses(state):
+        if address not in dynamic or item == dynamic[address]:
+            continue
+        network, _, number = address.rpartition(".")
+        is_alone = members[network] == 1
+        if is_alone and number == "2":
+            continue
+        name, doubt = dynamic[address], _generator_doubt(state)
+        # Behind macvlan, or in a part of a subnet, the first address is not known.
+        if is_alone and not any(
+            key.startswith(f"{network}.1/") for key in state.addresses.value or ()
+        ):
+            doubt = "it is the first of its network's range"
+        uses.append(DynamicAddressUse(user, item or name, name, address, doubt))
     return list(dict.fromkeys(uses))
+
+
+def _generator_doubt(state: HostState) -> str:
+    names = [container.image for container in (state.engines.value or {}).values()]
+    names += state.units.value.units if state.units.value else ()
+    matches = filter(None, map(_GENERATORS.search, names))
+    return next((f"{match[0]} updates it" for match in matches), "")
 
 
 def _named_addresses(state: HostState) -> Iterator[tuple[str, str, str]]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from blackstart.model.hosts.units import LoadedSystemdUnit
 from blackstart.model.results.cause import FindingRootCause, needs_root_cause
@@ -20,6 +20,24 @@ class BootCommand(Record):
     file: str
     program: str
     words: tuple[str, ...]
+
+
+class BootJob(Record):
+    """An ``@reboot`` job of cron, or another job that may start a server.
+
+    Attributes:
+        number: Its position among the entries of its ``file``.
+        servers: The port of each running server whose command it has, and why that command would
+            fail under cron; the reason is empty if it would work.
+        possible_ports: The ports of the other servers that it might start.
+        has_ended: Whether cron has logged its start in this boot, and nothing of it still runs.
+    """
+
+    file: str
+    number: int = 0
+    servers: Mapping[str, str] = {}
+    possible_ports: tuple[str, ...] = ()
+    has_ended: bool = False
 
 
 ONLY_ROOT = ("/var/spool/cron", "/var/spool/cron/crontabs")

@@ -37,6 +37,11 @@ class ManuallyStartedProcess(Record):
     address: str
     pid: int = 0
 
+    @property
+    def port(self) -> str:
+        """Return its port, such as ``25565/tcp``."""
+        return f"{self.address.rpartition(':')[2]}/tcp"
+
 
 class ManuallyStartedProcesses(Record):
     """The programs that were started manually and ``left`` running on a host.

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from pydantic import ConfigDict, Field, model_validator
 
+from blackstart.model.hosts.boot_commands import BootJob
 from blackstart.model.network.routes import RoutingEntry
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
@@ -636,6 +637,7 @@ class HostState(Record):
     ``unsaved_changes`` are not compared either: checks predict losses from them.
     ``lost_volumes`` says what is wrong with each volume of an earlier state's stopped containers.
     ``stray_files`` were written since an earlier state, below its mount points that are now bare.
+    ``boot_jobs`` is ``None`` if the crontabs were not read.
     """
 
     # Otherwise each record that contains a state would build this large schema again.
@@ -688,6 +690,7 @@ class HostState(Record):
     maas_records: tuple[tuple[str, str, str], ...] = ()
     lost_volumes: dict[str, str] = {}
     stray_files: dict[str, StrayFiles] = {}
+    boot_jobs: tuple[BootJob, ...] | None = None
     taken_at: int = 0
     containers_read_at: int = 0
     gaps: dict[str, str] = {}

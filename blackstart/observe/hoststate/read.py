@@ -240,6 +240,7 @@ class HostStateReader:
             parts["maas_records"] = report.get("maas_records", ())
             parts["lost_volumes"] = report.get("lost_volumes", {})
             parts["stray_files"] = report.get("stray_files", {})
+            parts["boot_jobs"] = report.get("boot_jobs", {}).get("jobs")
             parts["unsaved_changes"] = parse_unsaved_changes(report)
         is_second_read = _is_second_read(baseline, earlier)
         previous = earlier if is_second_read else self._latest or baseline

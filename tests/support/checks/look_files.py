@@ -24,6 +24,7 @@ due ...            packages that are due (``look_upgrades.py``)
 directories        the directories that services use, each a ``ServiceDirectoryState`` in JSON
 unsaved            what services rely on, each an ``UnsavedChange`` in JSON
 engines            the running containers by key, in JSON
+state              further parts of the ``HostState`` by name, in JSON
 dhcpd.conf         for the reader of ISC dhcpd's configuration
 dhcp server        a DHCP server and its files (``look_dhcp.py``)
 docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: its script. ``@`` is
@@ -124,7 +125,12 @@ class Look:
             }
             changes = map(json.loads, self.parts.get("unsaved", "").splitlines())
             containers = json.loads(self.parts.get("engines", "{}"))
+            further = {
+                name: value if name == "boot_jobs" else {"source": "python3", "value": value}
+                for name, value in json.loads(self.parts.get("state", "{}")).items()
+            }
             state = HostState(
+                **further,
                 directories=seen(found, "python3"),
                 unsaved_changes=seen(tuple(UnsavedChange(**it) for it in changes), "python3"),
                 engines=seen({k: RunningContainer(**v) for k, v in containers.items()}, "python3"),

@@ -145,7 +145,6 @@ READS = {
     "ssh_waits_for_its_address": {"sshd_listen_addresses"},
     "servers_wait_for_their_address": {"address_bound_services", "docker"},
     "routing_is_written": {"ip_forwarding"},
-    "nothing_serves_from_a_login": {"manual_processes"},
     "settings_are_written": {
         "container_type",
         "unsaved_settings",

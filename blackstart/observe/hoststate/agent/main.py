@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from blackstart.observe.hoststate.agent.accounts import read_admins
 from blackstart.observe.hoststate.agent.behaviour import read_behaviour
+from blackstart.observe.hoststate.agent.boot_jobs import read_boot_jobs
 from blackstart.observe.hoststate.agent.clients import start_clients
 from blackstart.observe.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.observe.hoststate.agent.data import read_databases, read_directories
@@ -52,6 +53,7 @@ def read(request: Json) -> Json:
     add("stray_files", read_stray_files)
     add("programs", read_programs)
     add("jobs", read_deferred_jobs)
+    add("boot_jobs", read_boot_jobs)
     add("sockets", read_sockets)
     add("admins", lambda _: read_admins())
     add("behaviour", lambda _: read_behaviour(services, requests))

@@ -13,6 +13,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.model.values.versions import version_sort_key
+from blackstart.observe.hoststate.boot_jobs import boot_job_advice, job_after_boot
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
@@ -199,7 +200,13 @@ def _compare_listener(
     about: dict[str, Any] = {"owner": owner_of_port(comparison.before, key, was), "port": key}
     about["needs"] = tuple(sockets_at(comparison.before, key, was))
     before = f"listens on {', '.join(was.addresses)}" if was.addresses else "listens"
-    if now is None and was.unit.startswith(_SESSIONS):
+    job = job_after_boot(key, comparison.before, comparison.after) if comparison.rebooted else None
+    if now is None and job is not None:
+        text = f"{port} no longer listens: its @reboot job in {job.file} "
+        text += "ran and ended" if job.has_ended else "has not opened it"
+        about |= {"final": job.has_ended, "fix_is_preventive": True}
+        comparison.add_missing("ports", text, boot_job_advice(job), key, before=before, **about)
+    elif now is None and was.unit.startswith(_SESSIONS):
         text = f"{port} no longer listens: it was started by hand in a login session"
         fix = f"start {was.program} from a systemd unit"
         comparison.add_missing(

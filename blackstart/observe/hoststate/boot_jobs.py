@@ -1,0 +1,37 @@
+"""Relate servers to the @reboot jobs that start them."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterable
+from shlex import quote
+
+from blackstart.model.hosts.boot_commands import BootJob
+from blackstart.model.results.fixes import Fix
+from blackstart.observe.hoststate.model import HostState
+
+
+def job_starting(port: str, jobs: Iterable[BootJob]) -> BootJob | None:
+    """Return the job that has the command of a port's server, preferring one that works."""
+    matching = (job for job in jobs if port in job.servers)
+    return min(matching, key=lambda job: job.servers[port], default=None)
+
+
+def job_after_boot(port: str, before: HostState, after: HostState) -> BootJob | None:
+    """Return the job that should have started a port's server, and whether it has ended now."""
+    job = job_starting(port, before.boot_jobs or ())
+    for current in after.boot_jobs or ():
+        if job and (current.file, current.number) == (job.file, job.number):
+            return job.model_copy(update={"has_ended": current.has_ended})
+    return None
+
+
+def boot_job_advice(job: BootJob) -> Fix:
+    """Return the advice for a job that does not start its server."""
+    editor = job.file
+    if job.file.startswith("/var/spool/"):
+        editor = f"`crontab -e -u {quote(posixpath.basename(job.file))}`"
+    return Fix.advice(
+        f"correct the @reboot line in {editor}: use full paths, because cron has neither the PATH "
+        "nor the directory of a login"
+    )
