@@ -13,7 +13,12 @@ import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, expect, value_of
 from blackstart.facts import HostState
-from blackstart.helpers.boot import expect_no_lost_changes, expect_no_manual_servers, state_of
+from blackstart.helpers.boot import (
+    expect_no_lost_changes,
+    expect_no_lost_settings,
+    expect_no_manual_servers,
+    state_of,
+)
 from blackstart.helpers.docker import find_dynamic_address_uses
 
 pytestmark = pytest.mark.check
@@ -46,6 +51,35 @@ def test_services_rely_on_no_doubtful_change(
     change itself, or may not need it.
     """
     expect_no_lost_changes(host, host_boot_facts, host_states, certain=False)
+
+
+@pytest.mark.claim(severity="critical", breaks="boot")
+def test_settings_in_use_survive_a_reboot(
+    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
+) -> None:
+    """The next boot keeps the network, mount, kernel and Docker settings that are in use.
+
+    An edit that was never applied takes effect at the next boot, and a setting that was made by
+    hand is lost.
+
+    Notes: Compares the edited files of ifupdown, systemd-networkd, NetworkManager and wg-quick,
+    sysctl.d, fstab and Docker's daemon.json with the running system. A route, NAT rule, sysctl or
+    line of /etc/hosts that is not saved counts if a service, mount or VPN is seen to use it. Not
+    checked: interfaces without a static IPv4 address, and the settings of other services.
+    """
+    expect_no_lost_settings(host, host_boot_facts, host_states, certain=True)
+
+
+@pytest.mark.claim(severity="warning", breaks="boot")
+def test_saved_settings_are_in_effect(
+    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
+) -> None:
+    """The next boot applies no untested network, kernel or Docker setting.
+
+    These are the cases of ``settings_in_use_survive_a_reboot`` in which the new value may be
+    harmless, such as another name server or MTU.
+    """
+    expect_no_lost_settings(host, host_boot_facts, host_states, certain=False)
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")

@@ -27,12 +27,12 @@ def expect_no_manual_servers(
         starters = {server: [*_possible_starters(server, facts, jobs)] for server in servers}
     except Unproven as error:
         raise Unproven(error.problem, because=error.because, blocks=False) from None
-    lost, doubtful = [], []
-    for server in servers:
-        job = job_starting(server.port, jobs or ())
-        if job is None or job.servers[server.port]:
-            (doubtful if starters[server] else lost).append((server, job))
-    lost = omit_accepted_unless_all(lost, lambda entry: entry[0].port)
+    pairs = ((server, job_starting(server.port, jobs or ())) for server in servers)
+    at_risk = [(server, job) for server, job in pairs if job is None or job.servers[server.port]]
+    doubtful = [(server, job) for server, job in at_risk if starters[server]]
+    lost = omit_accepted_unless_all(
+        (pair for pair in at_risk if pair not in doubtful), lambda pair: pair[0].port
+    )
     expect(
         not lost,
         "; ".join(starmap(_describe, lost)),

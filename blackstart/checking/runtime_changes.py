@@ -47,27 +47,35 @@ def expect_no_lost_changes(
     """Fail the check for the changes whose loss is ``certain``, or else for the doubtful ones."""
     facts = boot_facts(host_boot_facts, host)
     state = state_of(host, facts, host_states)
-    part = state.unsaved_changes
-    if part.value is None:
-        if certain and error_kind(part) is not StateReadErrorKind.FAILED:
-            pytest.skip(f"services_rely_on_no_doubtful_change reports the gap: {part.error}")
-        because = needs_root_cause(host) if "requires root" in (part.error or "") else None
-        raise Unproven(f"the running services were not examined: {part.error}", because=because)
+    changes = unsaved_changes_of(host, state, reports_gap=not certain)
     lost = omit_accepted_unless_all(
         (
             _LostChange(change, _item_of(change, state))
-            for change in _undone_changes(part.value, facts)
-            if bool(change.doubt) is not certain
+            for change in _undone_changes(changes, facts)
+            if change.kind != "setting" and bool(change.doubt) is not certain
         ),
         lambda entry: entry.item,
     )
     expect(
         not lost,
         "; ".join(describe_unsaved_change(entry.change) for entry in lost),
-        evidence=(part.source, facts.boot_commands.source),
+        evidence=(state.unsaved_changes.source, facts.boot_commands.source),
         fix=join_fixes(unsaved_change_advice(entry.change) for entry in lost),
         items=(entry.item for entry in lost),
     )
+
+
+def unsaved_changes_of(
+    host: str, state: HostState, *, reports_gap: bool
+) -> tuple[UnsavedChange, ...]:
+    """Return a state's changes. If they are never read there, only one check ``reports_gap``."""
+    part = state.unsaved_changes
+    if part.value is not None:
+        return part.value
+    if not reports_gap and error_kind(part) is not StateReadErrorKind.FAILED:
+        pytest.skip(f"services_rely_on_no_doubtful_change reports the gap: {part.error}")
+    because = needs_root_cause(host) if "requires root" in (part.error or "") else None
+    raise Unproven(f"the running services were not examined: {part.error}", because=because)
 
 
 def state_of(host: str, facts: HostBootFacts, host_states: Mapping[str, HostState]) -> HostState:

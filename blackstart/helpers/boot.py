@@ -7,6 +7,7 @@ from blackstart.checking.configuration import (
 )
 from blackstart.checking.directory_users import services_using_path_at_boot
 from blackstart.checking.graph import require_graph_parts_known
+from blackstart.checking.lost_settings import expect_no_lost_settings
 from blackstart.checking.manual_servers import expect_no_manual_servers
 from blackstart.checking.ordering import MOUNT_UNIT_SUFFIXES, expect_no_ordering_cycle
 from blackstart.checking.runtime_changes import expect_no_lost_changes, state_of
@@ -100,6 +101,7 @@ __all__ = [
     "enable_linger",
     "enable_units",
     "expect_no_lost_changes",
+    "expect_no_lost_settings",
     "expect_no_manual_servers",
     "expect_no_ordering_cycle",
     "find_boot_dependency_cycles",

@@ -587,15 +587,18 @@ class UnsavedChange(Record):
     Attributes:
         kind: The ``permissions`` of a socket or device, a ``directory`` in /run, a ``group`` that
             its user has left, the missing ``source`` of a container's mount, or a ``link`` in /dev.
-        owner: The unit, or ``container KEY``; empty if no user of the change is known.
+            A ``setting`` is ``now`` in effect, while the file ``path`` has the value ``at_boot``.
+        owner: The unit, or ``container KEY``; empty if no user of the change is known. For a
+            setting, the subject of the loss that a comparison would report.
         now: The mode and owner of ``path``; ``at_boot`` has those that a boot sets, if known.
         group: The group that gives access after a boot, or that was left; ``gid`` is its id.
         changed_s: When the change was made, on the host's monotonic clock.
         doubt: What would prevent a loss, to follow "unless"; empty if the loss is certain.
     """
 
-    kind: Literal["permissions", "directory", "group", "source", "link"]
+    kind: Literal["permissions", "directory", "group", "source", "link", "setting"]
     owner: str
+    setting: str = ""
     path: str = ""
     now: str = ""
     at_boot: str = ""

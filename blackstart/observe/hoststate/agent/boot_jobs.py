@@ -84,7 +84,8 @@ def _default_path(daemon: HostProcess | None) -> str:
     """Return the PATH of a job whose crontab sets none. With ``-P``, cron passes on its own."""
     if daemon is None or "-P" not in daemon.arguments:
         return DEFAULT_PATH
-    variables = {**daemon.environment, **dict(_VARIABLE.findall(read_text("/etc/environment")))}
+    variables = {**daemon.environment}
+    variables.update(_VARIABLE.findall(read_text("/etc/environment")))
     return variables.get("PATH", DEFAULT_PATH)
 
 

@@ -27,6 +27,12 @@ from blackstart.observe.hoststate.agent.permissions import (
     pending_udev_rule,
     udev_record,
 )
+from blackstart.observe.hoststate.agent.saved_network import compare_interfaces, compare_wireguard
+from blackstart.observe.hoststate.agent.saved_settings import (
+    compare_docker,
+    compare_mounts,
+    compare_sysctls,
+)
 from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.sockets import account_id, account_name, local_listeners
 
@@ -51,6 +57,11 @@ def _read(services: RunningServices, behaviour: Json) -> Json:
         *_find_dropped_groups(services),
         *_find_missing_sources(services),
         *_find_device_links(services),
+        *compare_sysctls(services),
+        *compare_mounts(services),
+        *compare_docker(services),
+        *compare_interfaces(),
+        *compare_wireguard(),
     ]
     for change in changes:
         if "changed_at" in change:
