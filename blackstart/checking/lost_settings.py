@@ -109,9 +109,9 @@ def _needed_settings(facts: HostBootFacts, state: HostState) -> Iterator[_LostSe
             description = describe_firewall_rule(rule)
             advice = save_firewall_rules_fixes([rule], facts)[0]
             yield _set_by_hand(rule.chain, description, tunnel, advice)
-            if value_of(facts.ip_forwarding) == "by hand":
-                fix = persist_sysctl_fix("net.ipv4.ip_forward", "1", loses_filter=True)
-                yield _set_by_hand("net.ipv4.ip_forward", "IP forwarding", tunnel, fix)
+    if value_of(facts.ip_forwarding) == "by hand" and (tunnel := _tunnel_on("0.0.0.0/0", state)):
+        fix = persist_sysctl_fix("net.ipv4.ip_forward", "1", loses_filter=True)
+        yield _set_by_hand("net.ipv4.ip_forward", "IP forwarding", tunnel, fix)
 
 
 def _set_by_hand(item: str, description: str, user: str, fix: str) -> _LostSetting:

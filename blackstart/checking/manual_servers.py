@@ -79,7 +79,7 @@ def _describe(server: ManuallyStartedProcess, job: BootJob | None) -> str:
 def _advice(server: ManuallyStartedProcess, job: BootJob | None) -> str:
     """Return advice for a server. The host shows the command line, which may contain a password."""
     if job is not None:
-        return boot_job_advice(job)
+        return boot_job_advice(job, server.port)
     return Fix.advice(
         f"unless something else starts {server.name} at boot, give it an enabled unit in "
         "/etc/systemd/system, with its user, command line and working directory",

@@ -26,12 +26,11 @@ def job_after_boot(port: str, before: HostState, after: HostState) -> BootJob | 
     return None
 
 
-def boot_job_advice(job: BootJob) -> Fix:
-    """Return the advice for a job that does not start its server."""
-    editor = job.file
+def boot_job_advice(job: BootJob, port: str) -> Fix:
+    """Return the advice for a job that does not start the server of a port."""
+    crontab = job.file
     if job.file.startswith("/var/spool/"):
-        editor = f"`crontab -e -u {quote(posixpath.basename(job.file))}`"
-    return Fix.advice(
-        f"correct the @reboot line in {editor}: use full paths, because cron has neither the PATH "
-        "nor the directory of a login"
-    )
+        crontab = f"`crontab -e -u {quote(posixpath.basename(job.file))}`"
+    if job.servers[port]:
+        return Fix.advice(f"correct the @reboot line in {crontab}, and use full paths there")
+    return Fix.advice(f"send the output of the @reboot line in {crontab} to a file, and read it")

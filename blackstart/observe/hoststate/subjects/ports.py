@@ -205,7 +205,8 @@ def _compare_listener(
         text = f"{port} no longer listens: its @reboot job in {job.file} "
         text += "ran and ended" if job.has_ended else "has not opened it"
         about |= {"final": job.has_ended, "fix_is_preventive": True}
-        comparison.add_missing("ports", text, boot_job_advice(job), key, before=before, **about)
+        fix = boot_job_advice(job, key)
+        comparison.add_missing("ports", text, fix, key, before=before, **about)
     elif now is None and was.unit.startswith(_SESSIONS):
         text = f"{port} no longer listens: it was started by hand in a login session"
         fix = f"start {was.program} from a systemd unit"

@@ -5,10 +5,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.model.hosts.boot_commands import BootJob
 from blackstart.observe.hoststate.agent import boot_jobs
 from blackstart.observe.hoststate.agent.crontabs import CronFile
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
+from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
+from tests.support.states.behaviour_states import host
 
 PORT = "8174/tcp"
 PLOTTER = ["/usr/bin/python3", "~/bin/plotter", "--port", "8174"]
@@ -119,3 +123,15 @@ def test_job_needs_a_running_cron(read_job):
 def test_job_has_ended_if_it_was_logged_and_does_not_run(read_job, line, is_logged, has_ended):
     job = read_job(f"@reboot {line}", log=[f"(maker) CMD ({line})"] if is_logged else [])
     assert (job["has_ended"], job["possible_ports"]) == (has_ended, [])
+
+
+@pytest.mark.parametrize(("has_ended", "outcome"), [(True, "ran and ended"), (False, "has not")])
+def test_lost_port_names_its_job_and_is_final_once_that_has_ended(has_ended, outcome):
+    listener = ListeningPort(program="plotter", unit="session-3.scope")
+    before = host({}, ports=ListeningPorts(listeners={PORT: listener}))
+    before = before.model_copy(update={"boot_jobs": (BootJob(file="/a", servers={PORT: ""}),)})
+    after = host({}, "second", ports=ListeningPorts(listeners={}))
+    after = after.model_copy(update={"boot_jobs": (BootJob(file="/a", has_ended=has_ended),)})
+    (loss,) = compare(before, after).lost
+    assert f"its @reboot job in /a {outcome}" in loss.text
+    assert loss.final is has_ended
