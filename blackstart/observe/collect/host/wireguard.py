@@ -33,7 +33,7 @@ from blackstart.observe.hoststate.subject import HostScriptOutput, lines_with_ta
 from blackstart.observe.hoststate.subjects import kernel_settings
 
 KEY_LENGTH = 8
-"""The length of a peer's abbreviated key. Shorter names are settings of the interface."""
+"""The length of a peer's abbreviated key. Other names are settings of an interface or a peer."""
 _MANAGERS = re.compile(
     r"(wg|wireguard)[-_]?(portal|easy|dashboard|access|api|manager|gen|dynamic|mesh|ui)"
     r"|netclient|firezone|innernet|defguard|dsnet|wesher|wirey|vpn-daemon"
@@ -93,7 +93,7 @@ def _unsaved_peers(
     peers = {interface: it.peers() for interface, it in saved.items()}
     for name, allowed in live.items():
         interface, _, key = name.partition("/")
-        if len(key) < KEY_LENGTH or interface not in saved:
+        if len(key) != KEY_LENGTH or interface not in saved:
             continue
         if missing := tuple(
             it for it in allowed.split() if it not in peers[interface].get(key, ())
