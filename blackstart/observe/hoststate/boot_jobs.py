@@ -26,6 +26,13 @@ def job_after_boot(port: str, before: HostState, after: HostState) -> BootJob | 
     return None
 
 
+def programs_of_jobs(state: HostState) -> set[str]:
+    """Return the names of the servers whose command an @reboot job has."""
+    listeners = state.ports.value.listeners if state.ports.value else {}
+    ports = {port for job in state.boot_jobs or () for port in job.servers}
+    return {listeners[port].program for port in ports & listeners.keys()}
+
+
 def boot_job_advice(job: BootJob, port: str) -> Fix:
     """Return the advice for a job that does not start the server of a port."""
     crontab = job.file

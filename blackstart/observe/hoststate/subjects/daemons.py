@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from blackstart.observe.hoststate.boot_jobs import programs_of_jobs
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ResourceServedByDaemon
 from blackstart.observe.hoststate.subject import (
@@ -33,8 +34,9 @@ def _compare_programs(
     comparison: HostStateChangesBuilder, old: Mapping[str, str], new: Mapping[str, str]
 ) -> None:
     """Warn of each program that is gone; it may have been a job that was meant to end."""
+    of_jobs = programs_of_jobs(comparison.before)  # the loss of their ports names the job
     for name, place in old.items():
-        if name not in new and comparison.rebooted:
+        if name not in new and comparison.rebooted and name not in of_jobs:
             text = f"{name} was started by {place}, and no longer runs"
             fix = f"if it should run after a boot, start {name} from a systemd unit"
             comparison.add_warning("programs", text, name, before="running", fix=fix)

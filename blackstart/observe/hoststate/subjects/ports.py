@@ -204,6 +204,7 @@ def _compare_listener(
     if now is None and job is not None:
         text = f"{port} no longer listens: its @reboot job in {job.file} "
         text += "ran and ended" if job.has_ended else "has not opened it"
+        text += f", because {job.servers[key]}" if job.servers[key] else ""
         about |= {"final": job.has_ended, "fix_is_preventive": True}
         fix = boot_job_advice(job, key)
         comparison.add_missing("ports", text, fix, key, before=before, **about)

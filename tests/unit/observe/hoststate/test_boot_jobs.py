@@ -128,10 +128,14 @@ def test_job_has_ended_if_it_was_logged_and_does_not_run(read_job, line, is_logg
 @pytest.mark.parametrize(("has_ended", "outcome"), [(True, "ran and ended"), (False, "has not")])
 def test_lost_port_names_its_job_and_is_final_once_that_has_ended(has_ended, outcome):
     listener = ListeningPort(program="plotter", unit="session-3.scope")
-    before = host({}, ports=ListeningPorts(listeners={PORT: listener}))
+    before = host(
+        {}, ports=ListeningPorts(listeners={PORT: listener}), programs={"plotter": "cron"}
+    )
     before = before.model_copy(update={"boot_jobs": (BootJob(file="/a", servers={PORT: ""}),)})
-    after = host({}, "second", ports=ListeningPorts(listeners={}))
+    after = host({}, "second", ports=ListeningPorts(listeners={}), programs={})
     after = after.model_copy(update={"boot_jobs": (BootJob(file="/a", has_ended=has_ended),)})
-    (loss,) = compare(before, after).lost
+    changes = compare(before, after)
+    (loss,) = changes.lost
+    assert not changes.warnings
     assert f"its @reboot job in /a {outcome}" in loss.text
     assert loss.final is has_ended
