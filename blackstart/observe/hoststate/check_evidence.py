@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.assessment import services_of
 from blackstart.observe.hoststate.behaviour.blame import upstream_servers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.model import FailedCheck, HostState
-from blackstart.observe.hoststate.predictions import checks_predicting
+from blackstart.observe.hoststate.predictions import DYNAMIC_ADDRESS_CHECK, checks_predicting
 
 _SERVICE_PARTS = ("units", "user_units", "containers", "podman", "ports", "mounts", "directories")
 """The parts whose losses any check may predict, by naming the lost item."""
@@ -30,7 +30,8 @@ def predicts(check: FailedCheck, problem: StateRegression, before: HostState) ->
     is_of_part = check.name in checks_predicting("mounts" if is_mount else problem.part)
     is_of_service = problem.part in _SERVICE_PARTS
     servers = upstream_servers(problem, before)
-    if check.is_warning and servers and not _mentions(check, servers):
+    is_of_one_site = check.is_warning or check.name == DYNAMIC_ADDRESS_CHECK
+    if is_of_one_site and servers and not _mentions(check, servers):
         return False  # it is about another site of that proxy
     if _names_of(problem, before).intersection(check.items):
         return is_of_service or is_of_part

@@ -185,6 +185,7 @@ def _predicting_checks(loss: CauseWithRegressions, result: RecoveryAssessment) -
 def _narrow_to(owner: str, check: FailedCheck, before: HostState) -> FailedCheck:
     """Drop what a check of unsaved changes has said about other services."""
     changes = [change for change in before.unsaved_changes.value or () if change.owner == owner]
+    changes = [change for change in changes if change.kind != "setting"]
     if check.name not in UNSAVED_CHANGE_CHECKS or not changes:
         return check
     changes = [change for change in changes if check.is_warning or not change.doubt]

@@ -52,7 +52,7 @@ ABSENT_MOUNT_CHECKS = (
 )
 """The checks that fail if the next boot would not mount a file system."""
 _UNSAVED = " ".join(UNSAVED_CHANGE_CHECKS)
-_ADDRESSES = "containers_are_not_reached_by_dynamic_addresses"
+DYNAMIC_ADDRESS_CHECK = "containers_are_not_reached_by_dynamic_addresses"
 _EDITED = "settings_in_use_survive_a_reboot"
 _UNTESTED = "saved_settings_are_in_effect"
 _CAN_START = (
@@ -128,7 +128,7 @@ CAUSES = (
            "subjects.containers:_add_stopped_podman_container", "podman_starts_its_containers"),
     _cause("engines", "a container that has another address",
            "subjects.containers:_compare_peers diagnosis:_moved_container "
-           "subjects.firewall:_compare_forwards_to_containers", _ADDRESSES),
+           "subjects.firewall:_compare_forwards_to_containers", DYNAMIC_ADDRESS_CHECK),
     _cause("workloads", "a Kubernetes node or workload that is not ready",
            "subjects.workloads:compare_node subjects.workloads:compare_workload "
            "subjects.workloads:_add_loss subjects.workloads:_check_restarts",
@@ -167,7 +167,7 @@ CAUSES = (
            f"settings_are_written {_EDITED}",
            "the main table is examined only for IPv4, and only on a host without a DHCP lease"),
     _cause("answers", "an upstream that has moved", "subjects.answers:_compare_answers",
-           f"{_ADDRESSES} {_EDITED}", _ELSEWHERE),
+           f"{DYNAMIC_ADDRESS_CHECK} {_EDITED}", _ELSEWHERE),
     _cause("answers", "another answer to a request",
            "subjects.answers:_compare_answers forwarders:_report_change", limit=_VALID_EDIT),
     _cause("answers", "lost leases or dynamic DNS records",

@@ -29,7 +29,7 @@ REPORTING_CALLS = {
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
 PLUMBING = ("comparison:", "diagnosis:_diagnosis_of")
-REPORTS = 148
+REPORTS = 149
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 
 

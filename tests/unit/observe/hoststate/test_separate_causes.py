@@ -123,9 +123,7 @@ def test_files_of_another_subsystem_are_no_suspects(had, has):
 
 def test_sites_of_a_proxy_with_different_servers_have_their_own_causes():
     upstreams = ("172.28.0.3", "192.0.2.7")
-    check = FailedCheck(
-        name=ADDRESS_CHECK, problem="blog is at 172.28.0.3", items=(PROXY,), is_warning=True
-    )
+    check = FailedCheck(name=ADDRESS_CHECK, problem="blog is at 172.28.0.3", items=(PROXY,))
     had = sites(200, *upstreams) | blog_at("172.28.0.3") | {"edited": ("/etc/nginx/mime.types",)}
     moved, other = losses(had, sites(502, *upstreams) | blog_at("172.28.0.2"), check)
     assert (moved.predicted_by, other.predicted_by) == ((ADDRESS_CHECK,), ())
