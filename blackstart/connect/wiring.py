@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
+from blackstart.connect.apis import build_api_tests
 from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.host_lease import running_drill_notice
 from blackstart.drivers.base import (
@@ -216,6 +217,7 @@ def connect(
             drill_notice=drill_notice,
             kubernetes_boot_id=partial(_read_kubernetes_boot_id, inventory, k3s),
             locate_guests=cluster.locate_guests if cluster else None,
+            api_tests=partial(build_api_tests, replace(wires, inventory=whole), cluster, maas, k3s),
         )
 
 

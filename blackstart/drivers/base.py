@@ -612,6 +612,8 @@ class SiteDrivers:
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""
+    api_tests: Callable[[Collection[str]], Mapping[str, Callable[[], object]]] = lambda _hosts: {}
+    """Returns a request for each API that a boot of these hosts may interrupt, by its name."""
     report_wait: Callable[[str], None] = lambda _text: None
     """Shows what a fault is waiting for, during a drill and ``recover``."""
     slowness_notice: str = ""

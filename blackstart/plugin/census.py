@@ -1,13 +1,16 @@
 """Takes the census during pytest's collection, so that checks cover undeclared guests too.
 
 The census lists the guests and hypervisors that really exist. They become the parameters of checks,
-so it cannot wait for a fixture. The checks then reuse its connections. ``verify`` also loads this
-module with ``-p``, for ``--census-file``. It has no assertion: PYTEST_DONT_REWRITE.
+so it cannot wait for a fixture. The checks then reuse its connections. If ``verify`` has to wait
+for a boot, it does that here, and the census is taken again afterwards.
+
+``verify`` also loads this module with ``-p``, for ``--census-file``.
+It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
@@ -47,6 +50,8 @@ class SiteUnderCheck:
 CHECKED = pytest.StashKey[SiteUnderCheck]()
 READ_SITE = pytest.StashKey["SiteDrivers"]()
 """The site that the facts were read from; there is none if a conftest.py supplies them."""
+BOOT_WAIT = pytest.StashKey[Callable[["SiteDrivers"], bool]]()
+"""Waits for the hosts that may still be starting, and returns whether there were any."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -173,6 +178,9 @@ def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
         stack = ExitStack()
         config.add_cleanup(stack.close)
         site = stack.enter_context(connect_site(config, declared, "checks"))
+        if BOOT_WAIT in config.stash and config.stash[BOOT_WAIT](site):
+            stack.close()  # it has the census and the failed endpoints from during the boot
+            site = stack.enter_context(connect_site(config, declared, "checks"))
         census = getattr(site, "census", None)
     return SiteUnderCheck(
         declared, with_census_additions(declared, census) if census else declared, census, site

@@ -566,6 +566,10 @@ def _skip_or_raise_without_guests(request: pytest.FixtureRequest, site: Inventor
     rows = request.getfixturevalue("proxmox").guests if site.proxmox is not None else None
     if rows and rows.known and not any(it.running for it in rows.value if it.node in site.nodes):
         pytest.skip(f"no guest is running ({rows.source})")
+    if rows and not rows.known:
+        problem = f"the guests could not be listed: {rows.error}"
+        cause = rows.because or FindingRootCause("guests", problem, blackstart_command("doctor"))
+        raise Unproven(problem, because=cause)
     raise Unproven(NO_GUEST.problem, because=NO_GUEST)
 
 

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.drivers.base import SiteDrivers
+from blackstart.plugin.census import BOOT_WAIT
 from blackstart.plugin.fact_fixtures import HOST_STATES
 from blackstart.plugin.verify import report_step
 from blackstart.predict.upgrades.collect_states import read_hosts
@@ -18,6 +20,7 @@ from blackstart.predict.upgrades.rollback import READINGS
 from blackstart.predict.upgrades.store import saved_states
 from blackstart.runtime.directories import SiteDirectories, using_directories
 from blackstart.runtime.permissions import write_private
+from blackstart.verify.verification.late_apis import wait_for_apis
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -31,15 +34,33 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Have the census wait for the hosts to recover from an upgrade."""
+    if config.getoption("saved_states"):
+        config.stash[BOOT_WAIT] = partial(_wait_for_upgraded_hosts, config)
+
+
+def _wait_for_upgraded_hosts(config: pytest.Config, site: SiteDrivers) -> bool:
+    _record(config, site)
+    report = partial(report_step, config)
+    wait_for_apis(site, config.stash[HOST_STATES], site.inventory.settle, report)
+    return True
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _record_host_states(request: pytest.FixtureRequest) -> None:
     site = request.getfixturevalue("site")
-    report_step(request.config, "reading the state of each host")
-    option = request.config.getoption
+    if HOST_STATES not in request.config.stash:
+        _record(request.config, site)
+
+
+def _record(config: pytest.Config, site: SiteDrivers) -> None:
+    report_step(config, "reading the state of each host")
+    option = config.getoption
     here = option("here") if option("saved_states") == "hosts" else None
     with using_directories(SiteDirectories(Path(option("site_directory")))):
         saved = saved_states(site.inventory, here) if option("saved_states") else None
-    readings = read_hosts(site, saved, partial(report_step, request.config))
+    readings = read_hosts(site, saved, partial(report_step, config))
     write_private(Path(option("states")), READINGS.dump_json(readings))
     answered = {host: it.state for host, it in readings.items() if it.state.system.known}
-    request.config.stash[HOST_STATES] = answered
+    config.stash[HOST_STATES] = answered
