@@ -58,7 +58,8 @@ def test_own_name_is_an_address_of_its_own(
 ) -> None:
     """The hostname of a Proxmox VE node resolves to an address on one of its active interfaces.
 
-    With 127.* or any other address, pmxcfs hangs and blocks the boot.
+    With 127.* or any other address, pmxcfs hangs and blocks the boot. Root's authorized_keys is a
+    link into its /etc/pve, so the repair then needs the console.
     """
     if inventory.nodes[machine].role != "hypervisor":
         pytest.skip(f"{machine} is not a hypervisor (inventory: role)")
@@ -82,7 +83,8 @@ def test_own_name_is_an_address_of_its_own(
     expect(
         bool(plain) and not wrong,
         f"{own.name} resolves to {', '.join(wrong) or 'nothing'} instead of an address on one of "
-        "its active interfaces, so the next boot would hang in pmxcfs",
+        "its active interfaces, so the next boot would hang in pmxcfs and lock out root's ssh "
+        "keys, which are in /etc/pve",
         evidence=(*lines, facts.hostname_resolution.source, facts.nics.source),
         fix="this must be the only line for the node in /etc/hosts: "
         f"{inventory.nodes[machine].address} {own.name}.{inventory.domain} {own.name}",

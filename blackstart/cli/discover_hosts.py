@@ -196,6 +196,14 @@ def report_stale_address(item: DiscoveryTarget, host: DiscoveredHost) -> None:
     )
 
 
+class KeysRefused(BlackstartError):
+    """These ``targets`` accept none of our keys; nothing else was refused."""
+
+    def __init__(self, message: str, targets: Mapping[str, SshTarget]) -> None:
+        super().__init__(message)
+        self.targets = targets
+
+
 @cache
 def _warn_once(text: str) -> None:
     click.echo(text, err=True)
@@ -278,6 +286,9 @@ def read_hosts(  # noqa: PLR0912, PLR0913
             if target.is_stale:
                 on_stale(item, host)
             found.append(host if host.here else _with_host_key_alias(host, target))
+    refused_keys = {key: targets[key] for key in answers if isinstance(answers[key], KeyRefused)}
+    if refused and len(refused) == len(refused_keys):
+        raise KeysRefused("\n".join(refused), refused_keys)
     if refused:
         raise BlackstartError("\n".join(refused))
     if not found and alone:

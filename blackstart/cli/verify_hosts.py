@@ -5,9 +5,10 @@ from __future__ import annotations
 import shlex
 import shutil
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, UPGRADE
@@ -20,6 +21,9 @@ from blackstart.observe.discover.hosts import DiscoveredHost
 from blackstart.runtime.invocation import program_command
 from blackstart.verify.verification.named_hosts import AdHocInventory
 
+if TYPE_CHECKING:
+    from blackstart.drivers.ssh.connection import SshTarget
+
 FILES = (".yaml", ".yml", ".json", ".ini")
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
 SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -28,6 +32,14 @@ SUDO_FINDS = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 class NoHostResponds(Unproven):
     """None of the named hosts could be reached."""
+
+
+class LoginsRefused(Unproven):
+    """These ``targets`` accept none of our keys, which is normal for a moment during a boot."""
+
+    def __init__(self, message: str, targets: Mapping[str, SshTarget]) -> None:
+        super().__init__(message)
+        self.targets = targets
 
 
 def read_named(
@@ -40,6 +52,7 @@ def read_named(
     """
     from blackstart.cli.discover_hosts import (
         DiscoveryTarget,
+        KeysRefused,
         SkippedHostMessage,
         hosts_to_read,
         parse_discovered_inventory,
@@ -65,6 +78,8 @@ def read_named(
 
     try:
         read = read_hosts(wanted, alone=False, on_stale=note_stale_address)
+    except KeysRefused as error:
+        raise LoginsRefused(str(error), error.targets) from None
     except BlackstartError as error:  # a rejected login says nothing about the next boot
         raise Unproven(str(error)) from None
     if not read:

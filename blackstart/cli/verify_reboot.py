@@ -9,8 +9,10 @@ from contextlib import suppress
 from functools import cache, partial
 from pathlib import Path
 
-from blackstart.cli.verify_hosts import NoHostResponds
+from blackstart.cli.verify_hosts import LoginsRefused, NoHostResponds
 from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.link import pause_after_refusals_s
 from blackstart.drivers.timeouts import in_background
 from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act
@@ -23,6 +25,7 @@ from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
 from blackstart.ui.waits import WaitLog, wait_log
 from blackstart.verify.verification.checks import VerifyTarget
+from blackstart.verify.verification.lockouts import describe_refusal, is_lockout_final
 from blackstart.verify.verification.maintenance import (
     POLL_S,
     neighbours_read_before,
@@ -35,7 +38,7 @@ from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.record import SiteStateStore
-from blackstart.verify.verification.stored_states import StoredHostRecord
+from blackstart.verify.verification.stored_states import StoredHostRecord, find_named_record
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0
@@ -57,9 +60,14 @@ def read_when_back(
     """
     deadline, node = time.monotonic() + DEFAULT_BUDGET_S, after.partition(":")[2]
     is_first = True
+    refusals = 0
     while True:
         try:
             named = read()
+        except LoginsRefused as error:
+            refusals += 1
+            _pause_after_refusal(error, refusals, deadline, report)
+            continue
         except NoHostResponds as error:
             errors = str(error)
         else:
@@ -76,7 +84,26 @@ def read_when_back(
         if is_first:
             report(f"waiting for a login: {errors}")
             is_first = False
+        refusals = 0
         time.sleep(POLL_S)
+
+
+def _pause_after_refusal(
+    error: LoginsRefused, attempts: int, deadline: float, report: Callable[[str], None]
+) -> None:
+    """Wait before the next login to hosts that may be booting, or else raise ``Unproven``."""
+    for host, target in error.targets.items():
+        record = find_named_record(target.address, target.port)
+        if record is None:  # the login has never worked
+            raise error
+        refusal = KeyRefused(str(error))
+        refusal.user = target.user
+        refusal.attempts = attempts
+        is_late = refusal.is_persistent and time.monotonic() >= deadline
+        if is_late or is_lockout_final(refusal, record):
+            raise Unproven(describe_refusal(refusal, host, record))
+        report(describe_refusal(refusal, host, record))
+    time.sleep(pause_after_refusals_s(attempts))
 
 
 def _explain_named_wait(named: AdHocInventory) -> bool:
@@ -145,10 +172,20 @@ def _await_node(
     if len(rebooted) == 1:
         hosts.update(neighbours_read_before(node, memories))
     for name in sorted(hosts):
+        deadline = began + boot_budget_s(inventory, name)
         with log.waiting(f"waiting for a login to {name}") as report:
             may_return = partial(_may_return, site, node, name, report)
-            wait_for_login(runner, name, began + boot_budget_s(inventory, name), may_return)
+            may_accept = partial(_may_accept, name, memories[name], report)
+            wait_for_login(runner, name, deadline, may_return, may_accept)
     return None
+
+
+def _may_accept(
+    host: str, record: StoredHostRecord, report: Callable[[str], None], refusal: KeyRefused
+) -> bool:
+    """Report the wait for a host that refuses the login, and return whether to go on."""
+    report(describe_refusal(refusal, host, record))
+    return not is_lockout_final(refusal, record)
 
 
 def _may_return(site: SiteDrivers, node: str, host: str, report: Callable[[str], None]) -> bool:

@@ -25,6 +25,7 @@ from blackstart.drills.invariants.came_back import (
     judge_unreadable,
 )
 from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
@@ -39,6 +40,7 @@ from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
+from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
@@ -121,6 +123,7 @@ class DrillHostStates:
             state = states.get(name) or second.get(name, first[name])
             if isinstance(state, HostState):
                 checks = failed_checks_of(name, self.known_failures)
+                checks += tuple(failed_guest_checks(name, state, self.known_failures))
                 state = state.model_copy(update={"failed_checks": checks})
                 runner = self._readers[name].runner
                 risks = read_lockout_risks(runner, name, state) if name in nodes else ()
@@ -331,7 +334,11 @@ class DrillHostStates:
             if isinstance(wait.outcome, RecoveryAssessment):
                 self._records[name] = replace(record, after=wait.outcome.after, error="")
             else:
-                self._records[name] = replace(record, after=None, error=str(wait.outcome))
+                error = wait.outcome
+                user = error.user if isinstance(error, KeyRefused) else ""
+                self._records[name] = replace(
+                    record, after=None, error=str(error), refused_user=user
+                )
 
     def _save_logs(self, host: str, logs: Mapping[str, Sequence[str]]) -> None:
         sections = ["\n".join((f"== {owner}", *lines)) for owner, lines in logs.items() if lines]

@@ -1,18 +1,52 @@
-"""Record before a fault what could lock the login out, because afterwards nothing can be read."""
+"""Record before a fault what could lock the login out, and report a lockout as it happens."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
 
-from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
+from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.results.fixes import append_fix
 from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
+from blackstart.observe.hoststate.lockout import explain_lockout
 from blackstart.observe.hoststate.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 
 _LEAST_FREE_BYTES = 1 << 20
 _ACCESS_UNITS = ("ssh.service", "nftables.service", "netfilter-persistent.service")
+
+
+@dataclass
+class _LockoutReportingRunner:
+    """A ``CommandRunner`` that explains each host's lasting refusal of the login once."""
+
+    runner: CommandRunner
+    baselines: dict[str, HostState]
+    report: Callable[[str], None]
+
+    def run(
+        self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
+    ) -> CommandResult:
+        try:
+            return self.runner.run(host, command, timeout_s=timeout_s, stdin=stdin)
+        except KeyRefused as error:
+            if error.is_persistent and host in self.baselines:
+                cause = explain_lockout(host, error.user, self.baselines.pop(host))
+                self.report(append_fix(cause.problem, cause.fix))
+            raise
+
+    def forget(self, host: str) -> None:
+        self.runner.forget(host)
+
+
+def reporting_lockouts(
+    site: SiteDrivers, baselines: Mapping[str, HostState], report: Callable[[str], None]
+) -> SiteDrivers:
+    """Return the site with a runner that reports the hosts which begin to refuse the login."""
+    return replace(site, runner=_LockoutReportingRunner(site.runner, dict(baselines), report))
 
 
 def read_lockout_risks(runner: CommandRunner, host: str, state: HostState) -> tuple[str, ...]:

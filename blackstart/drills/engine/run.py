@@ -25,6 +25,7 @@ from blackstart.drills.engine.judging import (
     find_ending,
     judge_drill,
 )
+from blackstart.drills.engine.lockouts import reporting_lockouts
 from blackstart.drills.engine.measurements.base import Measurement, close_all
 from blackstart.drills.engine.recovery import collect_evidence, wait_for_hosts, wait_for_probes
 from blackstart.drills.engine.reminder import (
@@ -159,7 +160,8 @@ class DrillExecutor(DrillComponent):
             self.log.write("fault.injected", fault=plan.fault, target=plan.target)
             for measurement in self._measurements:
                 measurement.on_injected()
-            proof = drill.fault.prove_active(self.site, plan)
+            site = reporting_lockouts(self.site, drill.hosts.baselines, self.log.notice)
+            proof = drill.fault.prove_active(site if plan.nodes_down else self.site, plan)
             self._active_at = self._clock.monotonic()
             drill.lease.renew_soon(plan.nodes_down)
             if isinstance(proof, PowerCutConfirmation):

@@ -25,6 +25,7 @@ from blackstart.observe.hoststate.dns_losses import (
 )
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
+from blackstart.observe.hoststate.lockout import explain_lockout
 from blackstart.observe.hoststate.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.onsets import with_onsets
@@ -42,6 +43,7 @@ class HostStatesAroundFault:
         error: Why the state that is ``None`` could not be read.
         logs: The log of each unit or container that has lost something.
         lockout_risks: The saved settings that could explain a lost login.
+        refused_user: The user whose login the host has refused, if that is the ``error``.
         is_optional: Whether it is a guest or a cluster without a login, which need not be readable.
         peers: The names of the site's services by ``ADDRESS:PORT``.
         races: The boot race behind each loss that has one, by key.
@@ -58,6 +60,7 @@ class HostStatesAroundFault:
     races: Mapping[str, StartupRaceDiagnosis] = field(default_factory=dict)
     fault: FaultWindow | None = None
     monitors: MonitoringComparison = field(default_factory=MonitoringComparison)
+    refused_user: str = ""
 
     def rules(self, inventory: Inventory, host: str) -> StateComparisonOptions:
         """Return the rules by which this host's states are compared."""
@@ -165,14 +168,19 @@ def judge_unreadable(
             "its pods, Ingresses and DNS" if host == KUBERNETES else "the inside of the guest"
         )
         return [], HostStateDiff(host=host, uncompared=(f"{contents}: {error}",))
+    fix = ""
     if record.before is None:
         reason, verdict = f"its state could not be read before the fault: {error}", Verdict.UNPROVEN
     else:
         reason = f"the login worked before the fault, and now fails: {error}"
+        if record.refused_user:
+            cause = explain_lockout(host, record.refused_user, record.before)
+            reason = cause.problem
+            fix = cause.fix
         reason += "".join(f"; {risk}" for risk in record.lockout_risks[:3])
         if files := edited_access_files(record.before):
             reason += f"; edited since the previous boot: {join_first_names(files, 4)}"
         is_lost = bool(record.error) and not twin
         verdict = Verdict.FAIL if is_lost else Verdict.UNPROVEN
-    judgement = Judgement(name=NAME, target=host, verdict=verdict, reason=reason)
+    judgement = Judgement(name=NAME, target=host, verdict=verdict, reason=reason).with_fix(fix)
     return [judgement], HostStateDiff(host=host, uncompared=(reason,))

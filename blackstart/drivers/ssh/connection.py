@@ -40,6 +40,7 @@ from blackstart.runtime.invocation import blackstart_command
 CONNECT_S = paced(10.0)
 KEEPALIVE_S = 5
 PEER_SILENCE_S = paced_seconds(12)
+PERSISTENT_REFUSALS = 3
 LOG = "blackstart.ssh"
 IDLE_S = 1.0
 """The interval in seconds at which an idle connection checks whether a keepalive is due.
@@ -117,6 +118,15 @@ class LoginRefused(Unreachable):
 
 class KeyRefused(LoginRefused):
     """The host key is correct, but the host accepts none of our keys for that user."""
+
+    user = ""
+    attempts = 1
+    """How many logins in a row the host has refused."""
+
+    @property
+    def is_persistent(self) -> bool:
+        """Whether the refusal has lasted longer than is usual during a boot or shutdown."""
+        return self.attempts >= PERSISTENT_REFUSALS
 
 
 def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Connection:
@@ -288,6 +298,8 @@ def to_driver_error(host: str, target: SshTarget, error: Exception) -> DriverErr
             kind, words = Unreachable, str(error) or type(error).__name__
     told = f"{host} ({target.address}:{target.port}): {words}"
     failure = kind(f"{told}; {fix}" if fix else told)
+    if isinstance(failure, KeyRefused):
+        failure.user = target.user
     failure.because = unreachable_cause(
         host, words, fix or _default_fix(error, host, target), kind is LoginRefused
     )

@@ -16,6 +16,7 @@ from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from blackstart.drivers.ssh.connection import (
+    KeyRefused,
     LoginRefused,
     SshTarget,
     close_connection,
@@ -35,8 +36,14 @@ FREED_WITHIN_S = paced(5.0)
 # sshd since 9.8 adds 5 s of penalty for a failed login and refuses the address at 15 s
 # (sshd_config(5), PerSourcePenalties): one failure every 6 s never reaches that.
 REFUSED_PAUSE_S = 6.0
+LONGEST_REFUSED_PAUSE_S = 60.0
 FORWARD_GIVEN_UP_S = 140.0
 """The timeout of a forwarding; longer than Linux retries a TCP connection (tcp_syn_retries)."""
+
+
+def pause_after_refusals_s(attempts: int) -> float:
+    """Return the pause after refused logins. It grows, because a ban tool may count them."""
+    return min(REFUSED_PAUSE_S * 2.0 ** min(attempts - 1, 10), LONGEST_REFUSED_PAUSE_S)
 
 
 class ForwardingRefused(LoginRefused):
@@ -159,14 +166,20 @@ class SharedSshConnection:
                 return self._connection, False
             if self._refused is not None and time.monotonic() < self._refused_until:
                 raise self._refused
+            previous = self._refused
+            self._refused = None
             try:
                 self._connection = connect_verified(
                     self.host, self.target, timeout_s=self.seconds_left(deadline)
                 )
             except LoginRefused as error:
-                self._refused, self._refused_until = error, time.monotonic() + REFUSED_PAUSE_S
+                attempts = 1
+                if isinstance(error, KeyRefused) and isinstance(previous, KeyRefused):
+                    attempts += previous.attempts
+                    error.attempts = attempts
+                self._refused = error
+                self._refused_until = time.monotonic() + pause_after_refusals_s(attempts)
                 raise
-            self._refused = None
             return self._connection, True
         finally:
             self._lock.release()

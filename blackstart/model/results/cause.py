@@ -24,6 +24,8 @@ class FindingRootCause:
 
 SSH_FAILED = "ssh-failed"
 """The ``kind`` of a cause that is a failed ssh connection or login."""
+LOCKED_OUT = "locked-out"
+"""The ``kind`` of a cause that is a host which refuses a login that worked before its boot."""
 NO_QUORUM = "no-quorum"
 """The ``kind`` of a cause that keeps a cluster's guests from starting. It is reported first."""
 

@@ -5,11 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
-from blackstart.model.results.finding import LEFT_STOPPED, Finding
+from blackstart.model.results.finding import CAME_BACK, LEFT_STOPPED, Finding, GoNoGoDecision
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.census import to_label
 from blackstart.model.site.inventory import Inventory
 
+GUEST_STORAGE_CHECKS = (
+    "every_store_of_the_guest_is_usable",
+    "uefi_guest_has_its_efi_disk",
+    "every_volume_is_on_its_store",
+    "host_paths_of_the_guest_are_there",
+)
 _STOPPED_CHECKS = ("guest_is_running", "guests_that_ran_run_again")
 _ADDRESS_CHECK = "every_source_agrees"
 
@@ -26,7 +32,9 @@ def reconcile_guest_findings(
     If the inventory ``is_discovered`` for this run, nobody has declared its addresses, so one that
     cannot be confirmed does not make the run unproven.
     """
-    down = {*_guests_reported_down(compared)}
+    compared = tuple(compared)
+    without_mount = {*_guests_without_a_mount(compared)}
+    down = {*_guests_reported_down(compared), *without_mount}
     for finding in checked:
         check = "" if finding.own else finding.check
         if check == _ADDRESS_CHECK and finding.verdict is Verdict.UNPROVEN:
@@ -39,8 +47,43 @@ def reconcile_guest_findings(
         elif check in _STOPPED_CHECKS and finding.verdict is Verdict.FAIL:
             if not _repeats_comparison(finding, down, inventory):
                 yield finding
+        elif check in GUEST_STORAGE_CHECKS and finding.verdict is not Verdict.PASS:
+            # Its disks are probably intact, so advice to restore them would do harm.
+            if without_mount.isdisjoint(_keys_of(finding.target, inventory)):
+                yield finding
         else:
             yield finding
+
+
+def without_repeated_predictions(
+    findings: Iterable[Finding], decision: GoNoGoDecision, inventory: Inventory
+) -> list[Finding]:
+    """Omit each failed check whose problem and fix a lost guest has repeated."""
+    repeated = {
+        (check, key)
+        for loss in decision.blockers
+        for key in _guests_reported_down([loss])
+        for check in loss.predicted_by
+    }
+    of_nodes = {(check, node) for check, (node, _) in repeated}
+
+    def is_repeated(finding: Finding) -> bool:
+        keys = _keys_of(finding.target, inventory)
+        is_of_node = finding.key in of_nodes and not finding.items
+        return is_of_node or any((finding.check, key) in repeated for key in keys)
+
+    return [
+        finding
+        for finding in findings
+        if finding.verdict is not Verdict.FAIL or not is_repeated(finding)
+    ]
+
+
+def _guests_without_a_mount(compared: Iterable[Finding]) -> Iterator[tuple[str, str]]:
+    """Yield the node and label of each guest whose start has failed because of a lost mount."""
+    for finding in compared:
+        if finding.check == CAME_BACK and finding.verdict is Verdict.FAIL:
+            yield from ((finding.target, to_label(name)) for name in finding.touches)
 
 
 def _guests_reported_down(compared: Iterable[Finding]) -> Iterator[tuple[str, str]]:

@@ -34,7 +34,10 @@ from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.check_evidence import predicts
 from blackstart.observe.hoststate.edits import without_edit_hint
+from blackstart.observe.hoststate.guests.predicted import with_start_predictions
+from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.lasting_causes import IPV4, has_lasting_cause, moved_addresses
+from blackstart.observe.hoststate.lockout import LOCKOUT_CHECKS
 from blackstart.observe.hoststate.logs import best_line, read_logs
 from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
@@ -64,7 +67,7 @@ class _ServiceFailureDiagnosis(NamedTuple):
 
 def failed_checks_of(host: str, findings: Iterable[Finding]) -> tuple[FailedCheck, ...]:
     """Return the failures and warnings that predict a loss on a host."""
-    predictions = checks_predicting()
+    predictions = checks_predicting().union(LOCKOUT_CHECKS)
     return tuple(
         FailedCheck(
             name=finding.check,
@@ -126,6 +129,8 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
         loss = replace(loss, problem=problem)
     if problem.inner:
         return loss
+    if problem.kind == FAILED_START and (joined := with_start_predictions(loss, result)) != loss:
+        return joined
     if problem.part == "sockets" or not _is_restartable(owner, result):
         return _with_checks(loss, result)
     rules = (_port_conflict, _late_address, _moved_container)

@@ -13,6 +13,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.verify.verification.observation import came_back_finding
@@ -176,6 +177,7 @@ def loss_findings(
         if item.verdict is Verdict.FAIL:
             blocks = beside is None or beside.is_planned
             problem = _describe_loss(item.reason, item.problem, baseline, read_at)
+        nodes = filter(None, (beside and beside.host, item.problem.node))
         is_stored = item.verdict is Verdict.FAIL or item.problem.subject or not item.problem.final
         yield came_back_finding(
             result.host,
@@ -188,8 +190,15 @@ def loss_findings(
             services=item.services,
             predicted_by=item.predicted_by,
             path=item.path if is_stored else None,
-            touches=tuple(filter(None, (beside and beside.host, item.problem.node))),
+            touches=(*nodes, *_guests_stopped_by(item.problem, result)),
         )
+
+
+def _guests_stopped_by(cause: StateRegression, result: RecoveryAssessment) -> Iterator[str]:
+    """Yield the guests whose start has failed as a consequence of a loss."""
+    for loss in result.losses:
+        if loss.problem is cause:
+            yield from (other.subject for other in loss.consequences if other.kind == FAILED_START)
 
 
 def _fix_of(problem: StateRegression, baseline: PreRebootBaseline) -> str:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
 from blackstart.drivers.base import CommandRunner
+from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.operation import COLD_START, PlannedOperation
 from blackstart.model.results.finding import CAME_BACK, Finding
@@ -15,6 +15,11 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.verify.verification.lockouts import (
+    describe_refusal,
+    is_lockout_final,
+    lockout_finding,
+)
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.observation import HostObservations, came_back_finding
 from blackstart.verify.verification.previous_boot import read_boot
@@ -145,34 +150,51 @@ def wait_for_reboot(
         try:
             if (boot := read_boot(runner, host)).id != old and not boot.is_stopping:
                 return None
-            verdict, problem = Verdict.UNPROVEN, f"{host} has not rebooted within {budget}"
+            problem = f"{host} has not rebooted within {budget}"
             if boot.is_stopping:
                 problem = f"{host} is still shutting down; `systemctl list-jobs` shows why"
                 if shutdown_ends is None:
                     report(f"{host} is shutting down")
                     shutdown_ends = time.monotonic() + SHUTDOWN_BUDGETS * budget_s
                 deadline, went_down = shutdown_ends, False
+            failure = came_back_finding(host, Verdict.UNPROVEN, problem)
         except DriverError as error:
-            verdict, problem = Verdict.FAIL, f"{host} did not come back within {budget}: {error}"
             runner.forget(host)
             if not went_down:
-                report(f"waiting for a login to {host}")
                 deadline, went_down = time.monotonic() + budget_s, True
+            if isinstance(error, KeyRefused):
+                failure = lockout_finding(error, host, memory)
+                if is_lockout_final(error, memory):
+                    return failure
+                report(describe_refusal(error, host, memory))
+            else:
+                problem = f"{host} did not come back within {budget}: {error}"
+                failure = came_back_finding(host, Verdict.FAIL, problem)
+                report(f"waiting for a login to {host}")
         if time.monotonic() >= deadline:
-            return came_back_finding(host, verdict, problem)
+            return failure
         time.sleep(POLL_S)
 
 
 def wait_for_login(
-    runner: CommandRunner, host: str, deadline: float, may_return: Callable[[], bool]
+    runner: CommandRunner,
+    host: str,
+    deadline: float,
+    may_return: Callable[[], bool],
+    may_accept: Callable[[KeyRefused], bool],
 ) -> None:
     """Wait until a guest or neighbour accepts a login; the run reports one that does not."""
     while time.monotonic() < deadline:
-        with suppress(DriverError):
+        try:
             read_boot(runner, host)
-            return
-        runner.forget(host)
-        if not may_return():
+        except KeyRefused as refusal:
+            if not may_accept(refusal):
+                return
+        except DriverError:
+            runner.forget(host)
+            if not may_return():
+                return
+        else:
             return
         time.sleep(POLL_S)
 

@@ -8,6 +8,7 @@ from functools import partial
 from math import inf
 
 from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
@@ -22,6 +23,7 @@ from blackstart.observe.hoststate.waiting import LoginLost, longest_wait_s
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.tracked_finding import TrackedFinding
+from blackstart.verify.verification.lockouts import is_lockout_predicted, lockout_finding
 from blackstart.verify.verification.monitors import with_monitors
 from blackstart.verify.verification.neighbours import NeighbourHosts, without_repeated_losses
 from blackstart.verify.verification.observation import (
@@ -188,15 +190,21 @@ def _unread_findings(
     for host, memory in request.memories.items():
         if (error := failures.get(host)) is None or not (memory.latest or memory.good):
             continue
-        if isinstance(error, LoginLost) and node:
+        if isinstance(error, KeyRefused) and host in request.awaited:
+            yield lockout_finding(error, host, memory).model_copy(update={"touches": node})
+        elif isinstance(error, KeyRefused) and is_lockout_predicted(memory):
+            # This run has not waited, so the host may still be starting.
+            finding = lockout_finding(error, host, memory)
+            yield finding.model_copy(update={"verdict": Verdict.UNPROVEN})
+        elif isinstance(error, LoginLost) and node:
             problem = f"the login worked after the reboot, and now fails: {error}"
             yield came_back_finding(host, Verdict.FAIL, problem, touches=node)
         elif host in reachable:
             problem = f"its state could not be read: {error}"
             touches = node if neighbourhood.baseline(host) else ()
             yield came_back_finding(host, Verdict.UNPROVEN, problem, touches=touches)
-        elif finding := neighbourhood.lost_login(host, str(error)):
-            yield finding
+        elif lost_login := neighbourhood.lost_login(host, str(error)):
+            yield lost_login
 
 
 def _startup_left_s(

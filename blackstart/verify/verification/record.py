@@ -23,6 +23,7 @@ from blackstart.model.results.finding import CAME_BACK, Finding
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
+from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
 from blackstart.reports.findings.drill_runs import read_summary, time_span
 from blackstart.reports.findings.store import (
     FindingStore,
@@ -309,6 +310,7 @@ def _with_failed_checks(
     if memory.latest is None:
         return memory
     checks = failed_checks_of(host, evidence.findings)
+    checks += tuple(failed_guest_checks(host, memory.latest.state, evidence.findings))
     state = memory.latest.state.model_copy(update={"failed_checks": checks})
     return memory.model_copy(update={"latest": memory.latest.model_copy(update={"state": state})})
 

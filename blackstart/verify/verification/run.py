@@ -31,7 +31,10 @@ from blackstart.model.results.finding import (
     downgrade_partial_decision,
     expired_acceptance_findings,
 )
-from blackstart.model.results.guest_findings import reconcile_guest_findings
+from blackstart.model.results.guest_findings import (
+    reconcile_guest_findings,
+    without_repeated_predictions,
+)
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot, VerifyResult
@@ -68,6 +71,7 @@ from blackstart.verify.verification.clusters import (
 from blackstart.verify.verification.dhcp_offers import without_repeated_offer_findings
 from blackstart.verify.verification.evidence import VerifyEvidence
 from blackstart.verify.verification.fixes import for_login
+from blackstart.verify.verification.lockouts import with_lockout_causes
 from blackstart.verify.verification.losses import without_joined_checks
 from blackstart.verify.verification.maintenance import (
     check_accepted,
@@ -159,6 +163,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
     if request.keeps_state or named is None:
         results = _add_to_record(request, record, results, read, began, twins=twins)
     results = with_blocking_races(_with_remedies(results, request, upgrade), twins.races)
+    results = with_lockout_causes(results, observed, inventory)
     for outage in find_outages(read.clusters, inventory, known.memories, named):
         results = [*map(outage.attribute, results)]
     results, decision = _decide(request, results, inventory, observe, today)
@@ -251,7 +256,9 @@ def _decide(
         operation = PlannedOperation(kind=REBOOT, node=act.node)
         if act.node:
             inventory = with_former_guests(inventory, act.node, observe)
-        findings = _with_each_cause_once(findings, decide(findings, operation, inventory, today))
+        preliminary = decide(findings, operation, inventory, today)
+        findings = without_repeated_predictions(findings, preliminary, inventory)
+        findings = _with_each_cause_once(findings, preliminary)
     elif any(finding.is_of_twin and finding.predicted_by for finding in findings):
         findings = without_joined_checks(findings, decide(findings, operation, inventory, today))
     decision = decide(findings, operation, inventory, today)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import json
 from collections.abc import Callable
 from contextlib import suppress
@@ -197,6 +198,13 @@ def memory_file(inventory: Inventory, host: str, *, named: bool = False) -> Path
     address = (inventory.nodes.get(host) or inventory.guests[host]).address
     login = inventory.ssh_of(host)
     return named_hosts_directory() / f"{host}@{address}:{login.port if login else 22}/state.json"
+
+
+def find_named_record(address: str, port: int) -> StoredHostRecord | None:
+    """Return the record of a host without an inventory, whose name only a login would show."""
+    files = named_hosts_directory().glob(f"*@{glob.escape(address)}:{port}/state.json")
+    newest = max(files, key=lambda file: file.stat().st_mtime, default=None)
+    return read_memory(newest) if newest else None
 
 
 def read_memory(file: Path) -> StoredHostRecord:

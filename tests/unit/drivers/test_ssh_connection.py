@@ -162,9 +162,14 @@ def test_a_refused_login_is_not_tried_again_at_once(
     monkeypatch.setattr(ssh, "REFUSED_PAUSE_S", 0.0)
     runner = SshRunner({"box": sshd.target(key=tmp_path / "stranger")})
     for _ in range(2):
-        with pytest.raises(LoginRefused):
+        with pytest.raises(LoginRefused) as refused:
             runner.run("box", "true", timeout_s=10)
-    assert sshd.dialled() == 3
+    assert (sshd.dialled(), refused.value.attempts) == (3, 2)
+
+
+def test_pause_between_refused_logins_doubles_up_to_a_minute() -> None:
+    pauses = [ssh.pause_after_refusals_s(attempts) for attempts in (1, 2, 3, 4, 5, 5000)]
+    assert pauses == [6, 12, 24, 48, 60, 60]
 
 
 def test_a_closed_port_is_unreachable(sshd: Sshd) -> None:

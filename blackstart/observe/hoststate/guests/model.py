@@ -70,6 +70,7 @@ class GuestState(Record):
             reason if that has failed.
         has_ha_error: Whether the HA manager has given up on it.
         missing_bridges: The bridges that it needs to start, and that its node lacks.
+        disk_paths: The disks and bind mounts that a stopped guest needs to start.
         process: Distinguishes one start from the next.
         is_highly_available: Whether the HA manager keeps trying to start it.
         is_temporary: Whether it is a rehearsal's copy or an ephemeral instance, or declared off.
@@ -96,6 +97,7 @@ class GuestState(Record):
     is_highly_available: bool = False
     has_ha_error: bool = False
     missing_bridges: tuple[str, ...] = ()
+    disk_paths: tuple[str, ...] = ()
     is_temporary: bool = False
     is_windows: bool = False
     activity: GuestActivity = Field(default_factory=GuestActivity)

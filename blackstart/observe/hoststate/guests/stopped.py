@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import re
+
 from blackstart.model.results.fixes import chain
 from blackstart.observe.hoststate.changes import STOPPED
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
 
+FAILED_START = "failed start"
+"""The kind of a problem about a guest that was started in this boot, and does not run."""
 SCRIPTED_START_S = 120
 """For how long after a boot a hook or a cron job may still start a guest without autostart."""
 PAUSED_AT_START_S = 60
 _IF_WANTED = "if it should run"
+_PATH = re.compile(r"(?<![\w:/])/[\w./@+-]+")
 _STARTERS = ("pve-guests", "libvirtd", "incus")
 _DAEMONS: dict[str, tuple[str, ...]] = {
     "proxmox": ("pve-cluster.service", "pve-guests.service"),
@@ -47,9 +52,20 @@ def compare_stopped(pair: GuestBeforeAfter, hypervisor: HypervisorState) -> None
             text = f"failed to start: {_start_error(guest)}"
         fix = commands.start(guest).as_advice("correct the cause, then")
         is_final = event.kind == "failed" and not guest.is_highly_available
-        comparison.lost.append(pair.problem(text, fix=fix, after="stopped", final=is_final))
+        problem = pair.problem(
+            text, fix=fix, after="stopped", final=is_final, kind=FAILED_START, needs=_needs(guest)
+        )
+        comparison.lost.append(problem)
     else:
         _compare_not_started(pair, hypervisor)
+
+
+def _needs(guest: GuestState) -> tuple[str, ...]:
+    """Return the guest's paths and those in its error, so that a lost mount can explain it."""
+    if guest.node:  # those are on another host
+        return ()
+    paths = (*guest.disk_paths, *_PATH.findall(_start_error(guest)))
+    return tuple(f"path {path}" for path in paths)
 
 
 def _is_deliberate(pair: GuestBeforeAfter) -> bool:

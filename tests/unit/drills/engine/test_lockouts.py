@@ -1,14 +1,18 @@
 """A lost login is explained by the settings that were saved before the fault."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from blackstart.drills.engine.lockouts import lockout_risks
+from blackstart.drills.engine.lockouts import _LockoutReportingRunner, lockout_risks
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_unreadable
+from blackstart.drivers.ssh.connection import KeyRefused
 from blackstart.model.hosts.access import FirewallRulesFile, SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig, Nic
 from blackstart.model.hosts.storage import FreeSpace
 from blackstart.model.values.observed import Observed, unknown_record
+from blackstart.observe.hoststate.model import FailedCheck
 from tests.support.states.host_states import state
 
 
@@ -70,3 +74,29 @@ def test_failed_ssh_login_after_a_fault_names_the_setting_that_caused_the_lockou
 )
 def test_setting_that_cannot_affect_ssh_is_not_listed_as_a_lockout_risk(known):
     assert [*lockout_risks(facts(**known))] == []
+
+
+def predicted_state():
+    check = FailedCheck(name="ssh_login_survives_a_reboot", problem="no key", fix="add the key")
+    return state().model_copy(update={"failed_checks": (check,)})
+
+
+def test_refused_login_after_a_fault_repeats_the_prediction():
+    record = HostStatesAroundFault(predicted_state(), error="refused", refused_user="root")
+    (judgement,), _ = judge_unreadable("box", record, twin=False)
+    assert "ssh_login_survives_a_reboot had failed: no key" in judgement.reason
+    assert judgement.fix == "log in on the console of box: add the key; then reboot"
+
+
+def test_lasting_refusal_is_reported_once_while_the_drill_waits():
+    error = KeyRefused("refused")
+    notices = []
+    refusing = Mock(run=Mock(side_effect=error))
+    runner = _LockoutReportingRunner(refusing, {"box": predicted_state()}, notices.append)
+    counts = []
+    for error.attempts in (1, 2, 3, 4):
+        with pytest.raises(KeyRefused):
+            runner.run("box", "true", timeout_s=1)
+        counts.append(len(notices))
+    assert counts == [0, 0, 1, 1]
+    assert "console of box: add the key" in notices[0]

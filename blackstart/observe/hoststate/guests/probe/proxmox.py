@@ -24,6 +24,8 @@ _TASK = re.compile(
 _START = re.compile(r"(qm|vz)(start|reboot|resume)")
 _STOP = re.compile(r"(qm|vz|ha)(stop|shutdown|destroy|suspend|pause)")
 _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
+_VOLUME_KEY = re.compile(r"rootfs|(mp|ide|sata|scsi|virtio|efidisk|tpmstate)\d+")
+_STORAGE_PATH = re.compile(r"^\w+: *(\S+)(?:\n[ \t]+.*)*?\n[ \t]+path +(\S+)", re.MULTILINE)
 _FIRMWARE_DRIVES = re.compile("flash|efidisk|tpmstate")
 
 
@@ -97,6 +99,7 @@ def _read_guest(
     )
     if not (process := host.process(pid)):
         guest.update(has_ha_error=has_ha_error, missing_bridges=_missing_bridges(host, config))
+        guest["disk_paths"] = _disk_paths(host, config)
         return {**guest, "status": "stopped", "detail": config.get("lock", "")}
     guest.update(process, status="running")
     if is_vm:
@@ -134,6 +137,21 @@ def _missing_bridges(host: HypervisorProbeContext, config: Mapping[str, str]) ->
     nics = ",".join(value for key, value in config.items() if re.fullmatch(r"net\d+", key))
     bridges = set(re.findall(r"(?:^|,)bridge=([^,\s]+)", nics))
     return sorted(name for name in bridges if not host.path(f"/sys/class/net/{name}").exists())
+
+
+def _disk_paths(host: HypervisorProbeContext, config: Mapping[str, str]) -> list[str]:
+    """Return the paths of a guest's bind mounts, and of its disks on storages with a directory."""
+    directories = dict(_STORAGE_PATH.findall(host.text("/etc/pve/storage.cfg")))
+    paths = []
+    for key in filter(_VOLUME_KEY.fullmatch, config):
+        volume = config[key].partition(",")[0]
+        storage, _, name = volume.partition(":")
+        if volume.startswith("/"):
+            paths.append(volume)
+        elif storage in directories and name[:1].isdecimal():
+            # The name of a linked clone begins with that of its base image.
+            paths.append("/".join((directories[storage], "images", *name.split("/")[-2:])))
+    return paths
 
 
 def _read_machine(

@@ -243,6 +243,15 @@ def test_probe_reports_the_ha_error_and_missing_bridges_of_a_stopped_guest(pve):
     assert (guest.has_ha_error, guest.missing_bridges) == (True, ("vmbr1",))
 
 
+def test_probe_reports_the_paths_of_the_disks_of_a_stopped_guest(pve):
+    storages = "lvmthin: thin\n\tvgname pve\n\ndir: data\n\tcontent rootdir\n\tpath /srv/data\n"
+    volumes = "rootfs: data:200/a.raw,size=1G\nmp0: /mnt/media,mp=/m\nmp1: thin:vm-200-disk-1\n"
+    pve.write("etc/pve/storage.cfg", storages)
+    pve.write("etc/pve/lxc/200.conf", f"{volumes}unused0: data:200/b.raw\n")
+    guest = pve.read("container 200").guests["container 200"]
+    assert guest.disk_paths == ("/srv/data/images/200/a.raw", "/mnt/media")
+
+
 def test_probe_that_follows_a_guest_leaves_the_other_guests_of_the_node_alone(pve):
     pve.process(7, "lxc-start", "-F", "-n", "200")
     request = {"timeout_s": 60, "expected": {VM: {"manager": "proxmox"}}, "only_expected": True}
