@@ -40,7 +40,10 @@ def _read(services: RunningServices) -> Json:
 
 
 def _jobs_of(file: CronFile, services: RunningServices) -> Iterator[Json]:
-    """Yield a file's @reboot jobs, and the other jobs that may start a server."""
+    """Yield a file's @reboot jobs, and the other jobs that may start a server.
+
+    An ordinary user's @reboot job may start any server of that user, through a compiled launcher.
+    """
     processes = {process.pid: process for group in services.owners.values() for process in group}
     daemons = (process for process in processes.values() if process.name in ("cron", "crond"))
     daemon = next((process for process in daemons if not process.container), None)
@@ -64,14 +67,15 @@ def _jobs_of(file: CronFile, services: RunningServices) -> Iterator[Json]:
         is_dash = os.path.realpath(variables["SHELL"]).endswith("/dash")
         shell = Shell(variables, variables["HOME"], partial(_may_read, services), is_dash)
         commands = [*shell.commands(line)]
-        rejection = next(iter(file.obstacles), "") if daemon else "cron does not run"
+        rejection = next(iter(file.obstacles), "")
         job: Json = {"file": file.path, "number": number, "servers": {}, "possible_ports": []}
         for port, lineage in servers.items():
             is_owner = lineage[0].owner_ids[0] == account.pw_uid
             obstacle = _obstacle(commands, lineage, shell.may_read) if is_owner else None
-            if at_boot and obstacle is not None:
+            # Without a daemon, systemd-cron may run the job, in an unknown environment.
+            if at_boot and daemon and obstacle is not None:
                 job["servers"][port] = rejection or obstacle
-            elif _mentions(line, commands, lineage):
+            elif (at_boot and is_owner and account.pw_uid) or _mentions(line, commands, lineage):
                 job["possible_ports"].append(port)
         if at_boot:
             is_running = any(_belongs_to(p, line, commands) for p in processes.values())

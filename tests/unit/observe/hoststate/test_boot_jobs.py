@@ -1,6 +1,5 @@
 """An @reboot job is resolved as cron would run it, and compared with the running servers."""
 
-import os
 from types import SimpleNamespace
 
 import pytest
@@ -33,10 +32,10 @@ def read_job(tmp_path, monkeypatch):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
-    account = SimpleNamespace(pw_dir=str(tmp_path), pw_uid=os.getuid())
-    monkeypatch.setattr(boot_jobs.pwd, "getpwnam", lambda _: account)
 
-    def read(crontab, arguments=PLOTTER, log=(), daemon="cron"):
+    def read(crontab, arguments=PLOTTER, log=(), daemon="cron", uid=0):
+        account = SimpleNamespace(pw_dir=str(tmp_path), pw_uid=uid)
+        monkeypatch.setattr(boot_jobs.pwd, "getpwnam", lambda _: account)
         crontab = crontab.replace("@HOME", str(tmp_path))
         (tmp_path / "crontab").write_text(f"{crontab}\n")
         line = crontab.rpartition("@reboot ")[2].removeprefix("* * * * * ")
@@ -45,7 +44,7 @@ def read_job(tmp_path, monkeypatch):
         )
         server.arguments = [word.replace("~", str(tmp_path)) for word in arguments]
         server.environment = {"PATH": f"{tmp_path}/venv/bin:{tmp_path}/bin"}
-        server.owner_ids = (os.getuid(), 0)
+        server.owner_ids = (uid, 0)
         server.link = lambda _: f"{tmp_path}/app"
         cron = HostProcess(20, 1, daemon, "cron.service", "")
         cron.arguments = [daemon]
@@ -111,9 +110,14 @@ def test_job_that_is_not_understood_only_might_start_the_server(read_job, cronta
     assert (job["servers"], job["possible_ports"]) == ({}, [PORT])
 
 
-def test_job_needs_a_running_cron(read_job):
+def test_job_without_a_cron_daemon_only_might_start_the_server(read_job):
     job = read_job("@reboot bin/plotter --port 8174", daemon="other")
-    assert job["servers"] == {PORT: "cron does not run"}
+    assert (job["servers"], job["possible_ports"]) == ({}, [PORT])
+
+
+@pytest.mark.parametrize(("uid", "ports"), [(0, []), (1000, [PORT])])
+def test_unrelated_job_might_start_the_servers_of_an_ordinary_user(read_job, uid, ports):
+    assert read_job("@reboot launcher", uid=uid)["possible_ports"] == ports
 
 
 @pytest.mark.parametrize(
