@@ -71,12 +71,18 @@ class ServiceSockets:
         self._listeners |= listeners
         self._incoming |= {inode for inode, end in unix.items() if end.path and end.peer}
         ports = {listener.port for listener in listeners.values() if listener.transport == "tcp"}
+        unserved = {
+            (end.local, end.remote): self._owners[inode]
+            for inode, end in tcp.items()
+            if end.local[1] not in ports
+        }
         for inode, end in tcp.items():
-            if end.local[1] not in ports:
-                self._outgoing[inode] = namespace, end
-            else:
+            if end.local[1] in ports:
                 self._incoming.add(inode)
                 self._servers[_scoped(namespace, end.local)] = self._owners[inode]
+            # Some libraries make a socket pair through a listener that they close at once.
+            elif unserved.get((end.remote, end.local)) != self._owners[inode]:
+                self._outgoing[inode] = namespace, end
         for inode, listener in listeners.items():
             if listener.transport == "tcp":
                 self._servers[namespace, ("", listener.port)] = self._owners[inode]

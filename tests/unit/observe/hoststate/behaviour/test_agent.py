@@ -65,6 +65,16 @@ def test_open_connection_is_recorded_under_the_name_of_the_peer_service(client):
     assert [listener["is_local"] for listener in app["listeners"].values()] == [True]
 
 
+def test_socket_pair_over_loopback_is_no_connection_to_a_peer():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        first = socket.create_connection(listener.getsockname())
+        second = listener.accept()[0]
+    with first, second:
+        ports = {first.getsockname()[1], second.getsockname()[1]}
+        app = describe_services(services_of(app=os.getpid()))["services"]["app.service"]
+    assert ports.isdisjoint(connection["port"] for connection in app["connections"].values())
+
+
 def test_open_file_of_a_service_is_recorded_unless_the_path_is_excluded(client, tmp_path):
     def modes(*excluded):
         files = describe_services(services_of(excluded, app=client))["services"]
