@@ -221,9 +221,10 @@ class RecoveryMeasurements:
         unread = [*dict.fromkeys(self.unread.get(question, ()))]
         # Most declared items are compared too, so a sum would claim more than was observed.
         prior_failures = self.prior_failures.get(question, [])
-        late = sum(item.is_late for item in items)
-        absent = len(items) - late + len(prior_failures)
-        total = max(self.declared[question], self.compared[question], absent + late)
+        not_back = [item.label for item in items if not item.is_late]
+        only_late = {item.label for item in items}.difference(not_back)
+        absent = len(not_back) + len(prior_failures)
+        total = max(self.declared[question], self.compared[question], absent + len(only_late))
         verdicts = [Verdict.UNPROVEN if unread else Verdict.PASS, *(item.verdict for item in items)]
         details = [*_describe_items(items)]
         if prior_failures:

@@ -12,6 +12,7 @@ from blackstart.drills.engine.service_timer import ServiceOutageTimer
 from blackstart.drills.faults.reboot import reboot
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.model.results.fixes import labelled
+from blackstart.model.results.questions import VerdictCategory
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.guests.model import GuestState
@@ -22,6 +23,7 @@ from blackstart.predict.forecast.past_boots import BootTimings, PastBoots, Shutd
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import brief_result_lines
 from blackstart.reports.findings.drill_runs import finding_ids
+from blackstart.reports.questions import FailedReportItem, RecoveryMeasurements
 from tests.support.sites.power_outage_site import Bench, whole
 
 BOX = GuestState(manager="proxmox", id="101", is_vm=True, declared_as="box", status="running")
@@ -200,3 +202,12 @@ def test_delays_of_a_boot():
         "nas.mount took 90s to start",
         "1m40s passed before the kernel started",
     ]
+
+
+def test_guest_that_is_both_late_and_unproven_counts_once():
+    measured = RecoveryMeasurements()
+    measured.add_late("guest web")
+    measured.add_late("guest db")
+    measured.items.append(FailedReportItem(VerdictCategory.GUESTS, Verdict.UNPROVEN, "web"))
+    (row,) = measured.rows()
+    assert row.count == "1 of 2"
