@@ -144,7 +144,10 @@ def _is_absent(shown: Mapping[str, str]) -> bool:
 
 
 def _parse_unit(
-    shown: Mapping[str, str], clock: _HostTime, last: Collection[str], restart_gap_s: int | None
+    shown: Mapping[str, str],
+    clock: _HostTime,
+    last: Collection[str] = (),
+    restart_gap_s: int | None = None,
 ) -> SystemdUnit:
     checked = shown.get("ConditionTimestampMonotonic", "0") != "0"
     restarts, has_failed = shown.get("NRestarts", ""), shown["ActiveState"] == "failed"
