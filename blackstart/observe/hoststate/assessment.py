@@ -14,6 +14,7 @@ from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
+from blackstart.observe.hoststate.behaviour.blame import has_only_default_ports
 from blackstart.observe.hoststate.causes import (
     RegressionCauseGroup,
     group_by_cause,
@@ -29,6 +30,7 @@ from blackstart.observe.hoststate.changes import (
 )
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
+from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.lasting_causes import has_lasting_cause
 from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
@@ -353,8 +355,21 @@ def _relation(problem: StateRegression, cause: StateRegression | None) -> str:
     return "likewise" if _is_peer_port(problem, cause) else "as a result"
 
 
+def _needs_its_own_entry(
+    problem: StateRegression, cause: RegressionCauseGroup, before: HostState
+) -> bool:
+    """Return whether a consequence is not covered by the ``tolerate:`` entry of its cause.
+
+    These are a guest on a lost mount, and a site whose upstream has no port.
+    """
+    if problem.kind == FAILED_START:
+        return any(other.part == "mounts" for other in (cause.problem, *cause.consequences))
+    is_of_backend = owner_of(cause.problem) != problem.owner
+    return is_of_backend and has_only_default_ports(problem, before)
+
+
 def _covering_problems(
-    problem: StateRegression, cause: RegressionCauseGroup
+    problem: StateRegression, cause: RegressionCauseGroup, before: HostState
 ) -> Iterator[StateRegression]:
     """Yield the problems whose ``tolerate:`` entries cover one problem of a cause.
 
@@ -363,6 +378,8 @@ def _covering_problems(
     rule that blocks it.
     """
     yield problem
+    if _needs_its_own_entry(problem, cause, before):
+        return
     is_of_client = problem.part == cause.problem.part == "clients"
     if problem.part in _PROCESSES or (
         is_of_client and cause.problem.owner not in ("", problem.owner)
@@ -451,7 +468,7 @@ def assess(  # noqa: PLR0913
     remaining, tolerated = [], []
     for cause in group_by_cause((*changes.lost, *changes.pending), before):
         for problem in (cause.problem, *cause.consequences):
-            entries = map(valid_entry, _covering_problems(problem, cause))
+            entries = map(valid_entry, _covering_problems(problem, cause, before))
             if entry := next(filter(None, entries), None):
                 tolerated.append((problem, entry.reason))
             else:

@@ -58,6 +58,13 @@ def upstream_servers(problem: StateRegression, state: HostState) -> set[str]:
     return {re.sub(r":\d+$", "", endpoint) for endpoint in endpoints} - {""}
 
 
+def has_only_default_ports(problem: StateRegression, state: HostState) -> bool:
+    """Return whether a proxy passed a failing request only to upstreams without a port."""
+    question = question_of(problem, state)
+    upstreams = question.upstreams if question else ()
+    return bool(upstreams) and not any(map(_UPSTREAM.search, upstreams))
+
+
 def backends_of(problem: StateRegression, state: HostState) -> list[str]:
     """Return the services on the same host to which a proxy passed a request that now fails."""
     question = question_of(problem, state)

@@ -1,18 +1,22 @@
 """Faults on one host stay apart, and a cause that lasts ends the wait after the settle time."""
 
+from datetime import date
 from types import SimpleNamespace
 
 import pytest
 
 from blackstart.model.repairs.units import enable_units
+from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.model import (
     ContainerState,
     FailedCheck,
     FirewallState,
     ListeningPort,
     ListeningPorts,
+    MountedFilesystemState,
     ServiceProbeExchange,
     ServiceProbeReply,
     ServiceProbeRequest,
@@ -21,6 +25,7 @@ from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
 from tests.support.states.behaviour_states import APP, holding, host, service
 from tests.support.states.host_states import address, volume
+from tests.support.states.hypervisor_states import node, vm
 from tests.support.states.subject_cases import engines, unit, units
 from tests.support.verify.scripted_host import VirtualTime
 
@@ -141,6 +146,29 @@ def test_upstream_without_a_port_follows_from_its_stopped_container():
     had = sites(200, "blog") | blog_at("172.28.0.3") | container("blog", "running")
     (loss,) = losses(had, sites(502, "blog") | engines() | container("blog", "exited"))
     assert loss.problem.subject == "blog"
+
+
+def untolerated(path, had, has):
+    entry = Tolerance(path=f"hosts/nas/{path}", reason="retired", until=date.max)
+    result = assess("nas", host({}, **had), host({}, "second", **has), tolerate=[entry])
+    return [loss.problem.part for loss in result.losses]
+
+
+def test_tolerated_container_does_not_cover_a_site_whose_upstream_has_no_port():
+    had = sites(200, "blog") | blog_at("172.28.0.3") | container("blog", "running")
+    has = sites(502, "blog") | engines() | container("blog", "exited")
+    assert untolerated("containers/blog", had, has) == ["answers"]
+
+
+def test_tolerated_mount_does_not_cover_a_guest_that_needs_it():
+    event = GuestEvent(kind="failed", text="volume does not exist")
+    stopped = vm(status="stopped", process="", event=event, disk_paths=("/srv/data/disk.raw",))
+    mounts = {"/srv/data": MountedFilesystemState(source="/dev/sdb1", type="ext4")}
+    before = node(vm(), parts={"mounts": mounts})
+    after = node(stopped, parts={"mounts": {}})
+    entry = Tolerance(path="hosts/nas/mounts/srv/data", reason="retired", until=date.max)
+    (loss,) = assess("nas", before, after, tolerate=[entry]).losses
+    assert loss.problem.part == "guests"
 
 
 def test_each_program_of_cron_is_one_loss_without_a_second_fix_in_a_warning():
