@@ -10,8 +10,9 @@ import pytest
 HISTORY = "the full git history"
 EXPECTED = {
     "another user, mostly root": r"needs root|^only root |^root can read ",
-    "vendors' recorded answers in ../shared, which are not distributed": (
+    "recorded answers and files in ../shared, which are not distributed": (
         r"^no recorded (answers|files|lease file) |(recorded answers|vendor's schema).* not here"
+        r"|^the released files are not here"
     ),
     "an optional program (pytest -rs names it)": (
         r"\b(kube-apiserver|etcd|kubectl|fence-agents|promtool|rpm|virsh|xz|bzip2|lz4|lzop)\b"

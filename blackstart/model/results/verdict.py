@@ -15,9 +15,10 @@ from pydantic import Field
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import append_fix
 
-DRILL_FORMAT = 2
+DRILL_FORMAT = 3
 """The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,
-and the verdict is that of the ``drill.fault`` block, not of its test."""
+and the verdict is that of the ``drill.fault`` block, not of its test. Format 3 added the times of
+a reboot, and marks late recoveries; format 2 is read with the defaults of those fields."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 

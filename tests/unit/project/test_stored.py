@@ -29,9 +29,10 @@ from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness
-from tests.support.paths import ROOT
+from tests.support.paths import ROOT, SHARED
 
 RELEASED = ROOT / "tests/released"
+OF_FORMAT_2 = SHARED / "released/be501edc"
 RELEASED_TESTS = {
     "5f579ac": 437,
     "5cc2fd6e": 619,
@@ -156,6 +157,18 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
     assert {drill.directory.name: drill.verdict for drill in found.all_drills} == kept
     text = page(found, AllureLinks(missing="not asked"), datetime.now(UTC))
     assert all(f"drills/{name}.html" in text for name in kept)
+
+
+@pytest.mark.skipif(not OF_FORMAT_2.is_dir(), reason="the released files are not here")
+def test_drills_of_format_2_and_packs_of_format_4_are_read_whole() -> None:
+    files = [*OF_FORMAT_2.glob("reports/drills/*/summary.json")]
+    for file in files:
+        summary = DrillSummary.model_validate_json(file.read_bytes())
+        assert (summary.format, summary.reboot) == (2, None)
+        assert json.loads(summary.model_dump_json(by_alias=True)) == json.loads(file.read_text())
+    arguments = [f"{OF_FORMAT_2}/pack.zip", "--signers", f"{OF_FORMAT_2}/allowed_signers"]
+    result = CliRunner().invoke(blackstart, ["evidence", "verify", *arguments])
+    assert (len(files), result.exit_code) == (4, 0), result.output
 
 
 @pytest.fixture(params=RELEASED_TESTS)

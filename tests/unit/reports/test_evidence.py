@@ -293,7 +293,7 @@ def test_evidence_command_creates_and_verifies_a_pack(
     assert SIGNATURE in unzip(Path("pack.zip"))
     assert run("evidence", "nothing", "-o", "x.zip")[0] == 2
     assert run("evidence", "verify", "missing.zip")[0] == 2
-    later = {MANIFEST: json.dumps({"format": 5}).encode()}
+    later = {MANIFEST: json.dumps({"format": 6}).encode()}
     Path("pack.zip").write_bytes(as_zip(later))
     assert run(*check_it[:3]) == (
         2,
