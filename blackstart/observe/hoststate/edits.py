@@ -61,12 +61,23 @@ def _suspected_files(
     if (problem.part, problem.kind) == ("behaviour", "groups"):
         files = [path for path in before.edited.value or () if path == "/etc/group"] or files
     rebooted = after is not None and HostStateChangesBuilder(before, after).rebooted
+    if after is not None and not rebooted and _has_kept_running(owner, before, after):
+        return []
     files = [path for path in files if not _was_loaded(path, owner, before, rebooted=rebooted)]
     if after is not None and rebooted:
         files += (
             path for path in _edited_boot_settings(problem, before, after) if path not in files
         )
     return files
+
+
+def _has_kept_running(owner: str, before: HostState, after: HostState) -> bool:
+    """Return whether a service was not restarted, and so has not loaded its files again."""
+    was, now = (
+        state.behaviour.value.services.get(owner) if state.behaviour.value else None
+        for state in (before, after)
+    )
+    return was is not None and now is not None and now.is_same_run(was)
 
 
 def _edited_files(owner: str, before: HostState) -> list[str]:

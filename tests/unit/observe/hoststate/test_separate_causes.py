@@ -107,6 +107,14 @@ def test_edited_file_is_a_suspect_only_while_the_cause_is_unknown(file, is_named
     assert ("/etc/app/app.conf" in loss.reason) is is_named
 
 
+@pytest.mark.parametrize(("age_s", "is_named"), [(100, False), (5, True)])
+def test_edited_file_is_a_suspect_only_if_its_service_has_restarted(age_s, is_named):
+    before = host({PROXY: service()}, edited=("/etc/nginx/blog.conf",), **sites(200, "192.0.2.7"))
+    after = host({PROXY: service(age_s)}, **sites(502, "192.0.2.7"))
+    (loss,) = assess("nas", before, after).losses
+    assert ("blog.conf" in loss.reason) == is_named
+
+
 def test_log_line_narrows_the_edited_files():
     before = host({}, edited=("/etc/app/a.conf", "/etc/app/b.conf"), **units({APP: unit()}))
     result = assess("nas", before, host({}, "second", **units({APP: unit("failed", "failed")})))
