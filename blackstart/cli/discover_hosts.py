@@ -32,7 +32,8 @@ from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh.connection import KeyRefused, LoginRefused, SshTarget
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.refusals import KeyRefused, LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import RootAccessMode
 from blackstart.drivers.timeouts import gather, observe

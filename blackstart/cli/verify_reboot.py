@@ -11,8 +11,7 @@ from pathlib import Path
 
 from blackstart.cli.verify_hosts import LoginsRefused, NoHostResponds
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.ssh.connection import KeyRefused
-from blackstart.drivers.ssh.link import pause_after_refusals_s
+from blackstart.drivers.ssh.refusals import KeyRefused, pause_after_refusals_s
 from blackstart.drivers.timeouts import in_background
 from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act

@@ -9,10 +9,10 @@ from blackstart.drivers.base import K3sClientProtocol
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.maas.driver import MaasDriver
-from blackstart.drivers.proxmox.api import NAME as PROXMOX_API
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import nodes_with_api
 from blackstart.model.hypervisors.guest_tools import Api
+from blackstart.model.results.cause import PROXMOX_API
 
 
 def build_api_tests(

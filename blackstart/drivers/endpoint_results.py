@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from blackstart.drivers.https import PortWithoutTlsError
-from blackstart.drivers.ssh.connection import LoginRefused
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.errors import DriverError, TimedOut, Unreachable, Untrusted
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 

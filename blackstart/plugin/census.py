@@ -47,10 +47,11 @@ class SiteUnderCheck:
     error: BlackstartError | None = None
 
 
+BootWait = Callable[["SiteDrivers"], bool]
 CHECKED = pytest.StashKey[SiteUnderCheck]()
 READ_SITE = pytest.StashKey["SiteDrivers"]()
 """The site that the facts were read from; there is none if a conftest.py supplies them."""
-BOOT_WAIT = pytest.StashKey[Callable[["SiteDrivers"], bool]]()
+BOOT_WAIT = pytest.StashKey[BootWait]()
 """Waits for the hosts that may still be starting, and returns whether there were any."""
 
 

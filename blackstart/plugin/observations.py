@@ -19,7 +19,7 @@ from blackstart.errors import Unproven
 from blackstart.model.results.finding import is_critical_failure
 from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.hoststate.machines import completed_network
-from blackstart.plugin.census import BOOT_WAIT
+from blackstart.plugin.census import BOOT_WAIT, BootWait
 from blackstart.plugin.fact_fixtures import CLUSTER_VIEWS, HOST_STATES, SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step
 from blackstart.runtime.permissions import write_private
@@ -52,7 +52,8 @@ def pytest_configure(config: pytest.Config) -> None:
     request = HostObservationRequest.model_validate_json(text)
     config.stash[_REQUEST] = request
     if request.memories:
-        config.stash[BOOT_WAIT] = partial(_wait_for_boots, config, request)
+        wait: BootWait = partial(_wait_for_boots, config, request)
+        config.stash[BOOT_WAIT] = wait
 
 
 def _wait_for_boots(

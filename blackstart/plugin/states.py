@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.plugin.census import BOOT_WAIT
+from blackstart.plugin.census import BOOT_WAIT, BootWait
 from blackstart.plugin.fact_fixtures import HOST_STATES
 from blackstart.plugin.verify import report_step
 from blackstart.predict.upgrades.collect_states import read_hosts
@@ -37,7 +37,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Have the census wait for the hosts to recover from an upgrade."""
     if config.getoption("saved_states"):
-        config.stash[BOOT_WAIT] = partial(_wait_for_upgraded_hosts, config)
+        wait: BootWait = partial(_wait_for_upgraded_hosts, config)
+        config.stash[BOOT_WAIT] = wait
 
 
 def _wait_for_upgraded_hosts(config: pytest.Config, site: SiteDrivers) -> bool:

@@ -10,7 +10,8 @@ import pytest
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.testinfra_host import as_testinfra
 from blackstart.drivers.time import SystemClock, wait_for

@@ -31,8 +31,8 @@ from blackstart.copies.twin.loss import (
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.states import LONE_TWIN_PARTS, BootStateReader
 from blackstart.copies.twin.stuck import with_console
-from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused, SshTarget
-from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
+from blackstart.drivers.ssh.connection import ConnectTimeout, SshTarget
+from blackstart.drivers.ssh.refusals import REFUSED_PAUSE_S, LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError

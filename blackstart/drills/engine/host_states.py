@@ -25,7 +25,7 @@ from blackstart.drills.invariants.came_back import (
     judge_unreadable,
 )
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.results.fixes import append_fix

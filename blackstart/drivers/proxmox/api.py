@@ -39,6 +39,7 @@ from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import call_with_timeout, combine_errors, first_success
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, UsageError
 from blackstart.model.repairs.units import start_units
+from blackstart.model.results.cause import PROXMOX_API
 from blackstart.pace import paced, timeout_factor
 
 CONNECT_S = paced(2.0)
@@ -48,7 +49,7 @@ CALL_S = paced(24.0)
 PROXY_FAILED = range(595, 600)
 PEER_FAILED = 595
 """The status with which a node's proxy reports that it could not connect to its peer."""
-NAME = "the Proxmox VE API"
+NAME = PROXMOX_API
 """The name of the API in ``UnreachableEndpoints``, which cannot clash with a host name."""
 DECLARED = "`{}:` of proxmox"
 """The inventory location of ``ca`` and ``fingerprint``, as a template for error messages."""

@@ -29,6 +29,7 @@ from blackstart.drivers import known_addresses
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.keys import SshKeyAuthStrategy
 from blackstart.drivers.ssh.known_hosts import KnownHosts
+from blackstart.drivers.ssh.refusals import KeyRefused, LoginRefused
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.results.cause import SSH_FAILED, FindingRootCause
@@ -40,7 +41,6 @@ from blackstart.runtime.invocation import blackstart_command
 CONNECT_S = paced(10.0)
 KEEPALIVE_S = 5
 PEER_SILENCE_S = paced_seconds(12)
-PERSISTENT_REFUSALS = 3
 LOG = "blackstart.ssh"
 IDLE_S = 1.0
 """The interval in seconds at which an idle connection checks whether a keepalive is due.
@@ -110,23 +110,6 @@ class SshTarget:
 
 class ConnectTimeout(Unreachable):
     """The TCP connection got no reply: the host is off, or a firewall drops the packets."""
-
-
-class LoginRefused(Unreachable):
-    """The host key or the login was refused; retrying soon would only make sshd penalise us."""
-
-
-class KeyRefused(LoginRefused):
-    """The host key is correct, but the host accepts none of our keys for that user."""
-
-    user = ""
-    attempts = 1
-    """How many logins in a row the host has refused."""
-
-    @property
-    def is_persistent(self) -> bool:
-        """Whether the refusal has lasted longer than is usual during a boot or shutdown."""
-        return self.attempts >= PERSISTENT_REFUSALS
 
 
 def connect_verified(host: str, target: SshTarget, *, timeout_s: float) -> Connection:

@@ -15,14 +15,9 @@ from paramiko.common import OPEN_FAILED_ADMINISTRATIVELY_PROHIBITED
 from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
-from blackstart.drivers.ssh.connection import (
-    KeyRefused,
-    LoginRefused,
-    SshTarget,
-    close_connection,
-    connect_verified,
-)
+from blackstart.drivers.ssh.connection import SshTarget, close_connection, connect_verified
 from blackstart.drivers.ssh.exchange import close_channel
+from blackstart.drivers.ssh.refusals import KeyRefused, LoginRefused, pause_after_refusals_s
 from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.pace import paced, timeout_factor
@@ -33,17 +28,8 @@ SESSIONS_PER_HOST = 8  # sshd's default for MaxSessions is 10
 OPEN_CHANNEL_S = paced(5.0)
 FREED_WITHIN_S = paced(5.0)
 """How long to retry a refused session; a busy sshd is slow to free the previous ones."""
-# sshd since 9.8 adds 5 s of penalty for a failed login and refuses the address at 15 s
-# (sshd_config(5), PerSourcePenalties): one failure every 6 s never reaches that.
-REFUSED_PAUSE_S = 6.0
-LONGEST_REFUSED_PAUSE_S = 60.0
 FORWARD_GIVEN_UP_S = 140.0
 """The timeout of a forwarding; longer than Linux retries a TCP connection (tcp_syn_retries)."""
-
-
-def pause_after_refusals_s(attempts: int) -> float:
-    """Return the pause after refused logins. It grows, because a ban tool may count them."""
-    return min(REFUSED_PAUSE_S * 2.0 ** min(attempts - 1, 10), LONGEST_REFUSED_PAUSE_S)
 
 
 class ForwardingRefused(LoginRefused):

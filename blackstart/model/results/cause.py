@@ -22,6 +22,8 @@ class FindingRootCause:
     timed_out: bool = field(default=False, compare=False)
 
 
+PROXMOX_API = "the Proxmox VE API"
+"""The ``name`` of a cause that is a failure of that API."""
 SSH_FAILED = "ssh-failed"
 """The ``kind`` of a cause that is a failed ssh connection or login."""
 LOCKED_OUT = "locked-out"

@@ -22,7 +22,7 @@ from blackstart.drivers.endpoint_results import (
 from blackstart.drivers.hypervisors import ssh_driver_of
 from blackstart.drivers.maas import responses as maas_answers
 from blackstart.drivers.maas.api import MaasApiClient
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.sudo import RootAccessMode
 from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
 from blackstart.drivers.timeouts import gather

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterable
-from shlex import quote
 
 from blackstart.model.hosts.boot_commands import BootJob
 from blackstart.model.results.fixes import Fix
@@ -37,7 +36,7 @@ def boot_job_advice(job: BootJob, port: str) -> Fix:
     """Return the advice for a job that does not start the server of a port."""
     crontab = job.file
     if job.file.startswith("/var/spool/"):
-        crontab = f"`crontab -e -u {quote(posixpath.basename(job.file))}`"
+        crontab = f"the crontab of {posixpath.basename(job.file)}"
     if job.servers[port]:
         return Fix.advice(f"correct the @reboot line in {crontab}, and use full paths there")
     return Fix.advice(f"send the output of the @reboot line in {crontab} to a file, and read it")

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from functools import partial
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.ssh.connection import LoginRefused
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.drivers.time import Deadline, poll_until
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import TimedOut, Unreachable, Untrusted

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from blackstart.drivers.proxmox.api import NAME as PROXMOX_API
-from blackstart.drivers.ssh.connection import PERSISTENT_REFUSALS, KeyRefused
+from blackstart.drivers.ssh.refusals import PERSISTENT_REFUSALS, KeyRefused
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
-from blackstart.model.results.cause import LOCKED_OUT, FindingRootCause
+from blackstart.model.results.cause import LOCKED_OUT, PROXMOX_API, FindingRootCause
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.fixes import append_fix
 from blackstart.model.results.verdict import Verdict

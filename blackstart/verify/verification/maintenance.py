@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.operation import COLD_START, PlannedOperation
 from blackstart.model.results.finding import CAME_BACK, Finding

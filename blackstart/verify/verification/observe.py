@@ -8,7 +8,7 @@ from functools import partial
 from math import inf
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login

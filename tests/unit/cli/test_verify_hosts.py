@@ -11,7 +11,7 @@ from blackstart.cli import discover_hosts
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.verify_hosts import read_named
 from blackstart.connect.wiring import connect
-from blackstart.drivers.ssh.connection import LoginRefused
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.errors import Unreachable
 from blackstart.model.results.cause import needs_root_cause
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalRoute

@@ -16,14 +16,9 @@ from paramiko import SSHException, Transport
 from paramiko.hostkeys import HostKeyEntry
 
 from blackstart.drivers.ssh import connection as ssh_connection
-from blackstart.drivers.ssh import known_hosts
-from blackstart.drivers.ssh import link as ssh
-from blackstart.drivers.ssh.connection import (
-    ConnectTimeout,
-    LoginRefused,
-    SshTarget,
-    to_driver_error,
-)
+from blackstart.drivers.ssh import known_hosts, refusals
+from blackstart.drivers.ssh.connection import ConnectTimeout, SshTarget, to_driver_error
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from tests.support.servers.sshd import Sshd, free_port, make_key
@@ -159,7 +154,7 @@ def test_a_refused_login_is_not_tried_again_at_once(
             runner.run("box", "true", timeout_s=10)
         runner.forget("box")
     assert sshd.dialled() == 1
-    monkeypatch.setattr(ssh, "REFUSED_PAUSE_S", 0.0)
+    monkeypatch.setattr(refusals, "REFUSED_PAUSE_S", 0.0)
     runner = SshRunner({"box": sshd.target(key=tmp_path / "stranger")})
     for _ in range(2):
         with pytest.raises(LoginRefused) as refused:
@@ -168,7 +163,7 @@ def test_a_refused_login_is_not_tried_again_at_once(
 
 
 def test_pause_between_refused_logins_doubles_up_to_a_minute() -> None:
-    pauses = [ssh.pause_after_refusals_s(attempts) for attempts in (1, 2, 3, 4, 5, 5000)]
+    pauses = [refusals.pause_after_refusals_s(attempts) for attempts in (1, 2, 3, 4, 5, 5000)]
     assert pauses == [6, 12, 24, 48, 60, 60]
 
 

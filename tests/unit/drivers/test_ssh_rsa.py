@@ -13,7 +13,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from blackstart.drivers.ssh.connection import KeyRefused, SshTarget, connect_verified
+from blackstart.drivers.ssh.connection import SshTarget, connect_verified
+from blackstart.drivers.ssh.refusals import KeyRefused
 
 HOST_KEY = paramiko.ECDSAKey.generate()
 FORMS = [PrivateFormat.TraditionalOpenSSL, PrivateFormat.OpenSSH]

@@ -20,8 +20,8 @@ from blackstart.copies.twin.upgrade import attribution
 from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.copies.twin.upgrade.transport import AptTransportServer
-from blackstart.drivers.ssh.connection import LoginRefused, SshTarget
-from blackstart.drivers.ssh.link import REFUSED_PAUSE_S
+from blackstart.drivers.ssh.connection import SshTarget
+from blackstart.drivers.ssh.refusals import REFUSED_PAUSE_S, LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.changes import join_first_names

@@ -92,7 +92,7 @@ printf '%s\n' "$shown"
 # The counter does not say when the restarts happened. The ID is that of "Scheduled restart job".
 printf '%s\n' "$shown" | grep -qE '^NRestarts=([3-9]|[0-9][0-9])' || exit 0
 timeout 10 journalctl --quiet --boot --lines=200 --output=short-monotonic _PID=1 \
-    MESSAGE_ID=5eb03494b6584870a536b337290809b3 2>/dev/null | sed 's/^/Restarted=/'
+    MESSAGE_ID=5eb03494b6584870a536b337290809b3 2>/dev/null | sed -E 's/^/Restarted=/' -
 
 #: user_units
 # Only a lingering user's services start at boot. setpriv, unlike runuser, opens no session.

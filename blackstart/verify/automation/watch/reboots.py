@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, UsageError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login

@@ -131,7 +131,7 @@ def test_failed_unit_is_reported_at_once_even_while_the_twin_is_still_booting():
 def test_failing_vhost_with_a_backend_outside_the_twin_is_reported_apart_from_other_vhosts():
     def sites(status):
         remote = site(status, ["192.0.2.99:80"], "remote.lan")
-        return site(status, ["192.0.2.10:80"]) | site(status, ["127.0.0.1:80"], "b.lan") | remote
+        return site(status, ["192.0.2.10:80"]) | site(status, ["192.0.2.10:80"], "b.lan") | remote
 
     found, _ = baseline(snapshot(answers=sites(200))).compare(snapshot(answers=sites(502)))
     assert [(it.lack is None, len(it.consequences)) for it in found] == [(True, 1), (False, 0)]

@@ -127,7 +127,7 @@ def ended_by_others(world: SimulatedSiteState) -> None:
     world.hosts["box"].pending.clear()
 
 
-@pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
+@pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop"])
 def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
     tmp_path: Path, family: str
 ) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drills.engine.lockouts import _LockoutReportingRunner, lockout_risks
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_unreadable
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.model.hosts.access import FirewallRulesFile, SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig, Nic

@@ -58,7 +58,8 @@ def test_network_fault_on_a_node_requires_a_responding_bmc(tmp_path: Path) -> No
     bare = replace(request_for(tmp_path / "bare", inventory=none, cut=False), plan=request.plan)
     assert refusal("out-of-band", bare) == (
         "a1 declares no BMC (`out_of_band:` or `ipmi:`); "
-        "a BMC is the only way in if the network of a1 is cut"
+        "a BMC is the only way in if the network of a1 is cut. "
+        "If you can reach its console, pass --waive out-of-band=REASON"
     )
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from blackstart.cli import verify_reboot
 from blackstart.cli.verify_hosts import LoginsRefused
-from blackstart.drivers.ssh.connection import KeyRefused
+from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.errors import Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.model import SystemdUnit

@@ -62,4 +62,7 @@ def test_login_is_not_awaited_for_a_guest_that_the_boot_left_stopped(
     monkeypatch.setattr(verify_reboot, "read_boot", lambda *_: boot)
     guests = SimpleNamespace(has_finished_autostart=lambda *_: True, status=lambda _: status)
     site = replace(site_of(SimulatedSiteState(small_site())), guests=guests)
-    assert verify_reboot._may_return(site, site.inventory.guests["box"].node, "box") is is_awaited
+    assert (
+        verify_reboot._may_return(site, site.inventory.guests["box"].node, "box", print)
+        is is_awaited
+    )

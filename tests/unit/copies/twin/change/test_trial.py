@@ -22,7 +22,8 @@ from blackstart.copies.twin.change.model import (
 )
 from blackstart.copies.twin.emulator import OLDEST, QemuInstallation
 from blackstart.copies.twin.loss import NETWORK
-from blackstart.drivers.ssh.connection import ConnectTimeout, LoginRefused
+from blackstart.drivers.ssh.connection import ConnectTimeout
+from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.errors import TimedOut, Unproven
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
