@@ -204,7 +204,7 @@ def _needs_of_service(problem: StateRegression, before: HostState) -> Iterator[s
         question = question_of(problem, before)
         # A proxy that cannot reach a server over the network lacks none of its own data.
         if problem.kind != BAD_GATEWAY or not upstream_servers(problem, before):
-            yield from (f"{it} of {owner}" for it in ("databases", "directories"))
+            yield from (f"{aspect} of {owner}" for aspect in ("databases", "directories"))
         yield from _losses_of(backends_of(problem, before))
         if question is not None and not question.upstreams:
             yield from peers_of(owner, before)

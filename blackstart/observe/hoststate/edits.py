@@ -84,7 +84,7 @@ def _edited_files(owner: str, before: HostState) -> list[str]:
     """Return a unit's files in /etc that changed during the boot before the fault."""
     stem = re.escape(file_stem(owner)) if "." in owner and " " not in owner else "(?!)"
     stem = "fstab" if owner.endswith(".mount") else stem
-    return [it for it in before.edited.value or () if re.search(rf"/{stem}\b", it)]
+    return [path for path in before.edited.value or () if re.search(rf"/{stem}\b", path)]
 
 
 def _edited_boot_settings(

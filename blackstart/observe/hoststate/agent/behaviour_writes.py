@@ -12,8 +12,6 @@ from blackstart.observe.hoststate.agent.jobs import Json
 POLL_S = 0.2
 LONGEST_INTERVAL_S = 5.5
 """The longest pause between the writes of a steady writer."""
-SERVER_INTERVAL_S = 2.5
-"""The same for a service that only listens. Most of those are idle, and the read waits for them."""
 MIN_SPAN_S = 1.5
 """Writes that are closer together may be parts of one operation."""
 MIN_WRITES = 3
@@ -30,7 +28,6 @@ class WriteWatch:
     start: float
     counters: WriteCounters
     changed_at: float
-    timeout_s: float
     changes: list[tuple[float, int]] = field(default_factory=list)
     interval_s: float = 0.0
 
@@ -53,7 +50,7 @@ class WriteWatch:
 
     def is_finished(self, now: float) -> bool:
         """Return whether the service has written repeatedly, or has paused for too long."""
-        return self.span_s >= MIN_SPAN_S or now - self.changed_at > self.timeout_s
+        return self.span_s >= MIN_SPAN_S or now - self.changed_at > LONGEST_INTERVAL_S
 
     def steady_rate(self) -> Json | None:
         """Return the fields of a ``SteadyWriteRate``, if the whole run had about the same rate."""
@@ -72,7 +69,7 @@ def watch_writes(services: Json, read: Callable[[str], WriteCounters | None]) ->
     Only services whose average allows it are watched, for at most two of the longest intervals.
     """
     watches = {
-        owner: WriteWatch(service["start"], counters, time.monotonic(), _timeout_s(service))
+        owner: WriteWatch(service["start"], counters, time.monotonic())
         for owner, service in services.items()
         if may_write_steadily(service) and (counters := read(owner))
     }
@@ -84,16 +81,14 @@ def watch_writes(services: Json, read: Callable[[str], WriteCounters | None]) ->
 
 
 def may_write_steadily(service: Json) -> bool:
-    """Return whether a service has made enough write calls for its age to be worth watching."""
-    if "writes" not in service:
+    """Return whether a service has made enough write calls for its age to be worth watching.
+
+    A server that only listens writes for its clients, and blackstart may be one of them.
+    """
+    if "writes" not in service or (service["listeners"] and not service["connections"]):
         return False
     age_s = service["writes"]["seen_at"] - service["start"]
-    return bool(service["writes"]["count"] >= max(MIN_WRITES, age_s / _timeout_s(service)))
-
-
-def _timeout_s(service: Json) -> float:
-    is_server = service["listeners"] and not service["connections"]
-    return SERVER_INTERVAL_S if is_server else LONGEST_INTERVAL_S
+    return bool(service["writes"]["count"] >= max(MIN_WRITES, age_s / LONGEST_INTERVAL_S))
 
 
 def _unfinished(watches: Mapping[str, WriteWatch]) -> list[str]:

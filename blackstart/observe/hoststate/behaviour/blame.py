@@ -82,7 +82,8 @@ def _listening_at(state: HostState, path: str, host: str, port: str) -> Iterator
             yield f"container {key}"
             return
     for key, container in containers:
-        if port in (str(outer) for own in container.published.values() for _, outer in own):
+        published = container.published.values()
+        if port in (str(host_port) for bindings in published for _, host_port in bindings):
             yield f"container {key}"
             return
     wanted = generalise(path).replace("/var/run/", "/run/") or f"{port}/tcp"

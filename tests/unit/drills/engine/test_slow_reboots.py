@@ -1,4 +1,4 @@
-"""A reboot drill tells late from lost, and names what delayed the shutdown or the boot."""
+"""A reboot drill distinguishes late from lost, and names what delayed the shutdown or the boot."""
 
 from contextlib import suppress
 

@@ -122,7 +122,13 @@ def test_event_loop_that_wakes_itself_is_no_writer(monkeypatch, size):
     assert not rates
 
 
-def watch(monkeypatch, count_at, size=20):
+@pytest.mark.parametrize(("connections", "is_writer"), [({}, False), ({"broker": {}}, True)])
+def test_server_that_only_listens_writes_for_its_clients(monkeypatch, connections, is_writer):
+    rates, _ = watch(monkeypatch, int, listeners={"8006/tcp": {}}, connections=connections)
+    assert bool(rates) == is_writer
+
+
+def watch(monkeypatch, count_at, size=20, **fields):
     """Watch a service of the age 1000 s on a virtual clock. Return the rates and the time taken."""
     times = [1000.0]
     clock = SimpleNamespace(
@@ -130,7 +136,7 @@ def watch(monkeypatch, count_at, size=20):
     )
     monkeypatch.setattr(behaviour_writes, "time", clock)
     writes = {"count": count_at(1000), "seen_at": 1000}
-    services = {APP: {"start": 0, "writes": writes, "listeners": {}, "connections": {}}}
+    services = {APP: {"start": 0, "writes": writes, "listeners": {}, "connections": {}} | fields}
 
     def read_counters(_):
         return WriteCounters(count_at(times[-1]), size * count_at(times[-1]))
