@@ -175,7 +175,8 @@ def test_slow_verify_prints_the_name_of_the_running_check_on_stderr(home, monkey
     monkeypatch.setattr(progress, "LINE_S", 0.05)
     (home.path / "checks/test_slow.py").write_text("import time\ndef test_slow(): time.sleep(1)\n")
     done = home.run("verify", "--inventory", "lab.yaml")
-    assert done.stderr.count("blackstart: running test_") == 1
+    # The owner's other check is named too if a poll happens to see it.
+    assert done.stderr.replace("running test_own", "").count("blackstart: running test_") == 1
     assert "blackstart: running test_slow (" in done.stderr
     assert done.stdout.startswith("NO-GO")
 

@@ -68,7 +68,7 @@ def _mount_step(comparison: HostStateChangesBuilder, point: str) -> str:
         return f"start {name} once its source is available"
     if server := _fuse_server(comparison, point):
         return f"restart {server} to mount it again"
-    return f"restore its mount from {(comparison.before.mounts.value or {})[point].source}"
+    return "restore the mount"  # the source of a bind mount is not the device that is shown
 
 
 def _fuse_server(comparison: HostStateChangesBuilder, point: str) -> str:

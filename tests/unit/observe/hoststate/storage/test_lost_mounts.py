@@ -44,7 +44,7 @@ def test_finding_names_users_files_and_repair(boot_id):
 
 def test_mount_without_a_unit_file_is_not_started_as_a_unit():
     (loss,) = assess("home", *before_and_after(file="")).losses
-    assert "stop app.service, then restore its mount from /dev/sdb1" in loss.problem.fix
+    assert "stop app.service, then restore the mount" in loss.problem.fix
 
 
 def test_fuse_mount_is_restored_by_the_service_that_served_it():
