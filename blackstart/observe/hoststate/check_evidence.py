@@ -38,7 +38,8 @@ def predicts(check: FailedCheck, problem: StateRegression, before: HostState) ->
     if is_of_service or not (check.is_of_host and is_of_part):
         return False
     is_listed = any(item in problem.subject for item in check.items)
-    return is_listed or _mentions(check, _terms_of(problem))
+    # A warning may list many settings, whose fixes would replace that of the loss.
+    return is_listed or (not check.is_warning and _mentions(check, _terms_of(problem)))
 
 
 def _mentions(check: FailedCheck, terms: Iterable[str]) -> bool:

@@ -93,6 +93,13 @@ def test_check_without_items_is_joined_only_if_it_names_the_lost_item(text, is_j
     assert bool(loss.predicted_by) is is_joined
 
 
+def test_warning_that_lists_several_settings_does_not_replace_the_fix_of_a_loss():
+    text = f"set by hand: net/ipv4/ip_nonlocal_bind=1; the rule `{NAT_RULE}`"
+    check = FailedCheck(name="settings_are_written", problem=text, is_of_host=True, is_warning=True)
+    (loss,) = losses(nat_rules(NAT_RULE), nat_rules(), check)
+    assert not loss.predicted_by
+
+
 def test_check_with_another_repair_is_not_the_cause_of_a_missing_restart_policy():
     check = FailedCheck(name="other", problem="", items=("menu",), fix=enable_units("a.service"))
     had, has = (container("menu", status, restart="no") for status in ("running", "exited"))
