@@ -54,6 +54,7 @@ class KillDaemonStep(SystemdUnitFaultStep):
     pid: int
     start_ticks: int
     program: int
+    name: str
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the process still runs in the unit."""

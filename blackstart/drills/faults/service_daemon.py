@@ -6,10 +6,8 @@ systemd does not notice that such a daemon has died, and usually still calls its
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
 
 from blackstart.drills.faults.base import (
     FaultConfirmation,
@@ -47,6 +45,10 @@ def find_unit_without_main_process(site: SiteDrivers, host: str, units: tuple[st
     return ""
 
 
+def _daemon_name(plan: FaultPlan) -> str:
+    return str(plan.parameters["changes"][0]["name"])
+
+
 @dataclass(frozen=True)
 class DaemonKillFault(ServiceFault):
     """Kill the daemon of ``units[0]`` on ``target``; a new one must run within ``within_s``."""
@@ -67,6 +69,7 @@ class DaemonKillFault(ServiceFault):
                 pid=daemon.pid,
                 start_ticks=daemon.start_ticks,
                 program=daemon.program,
+                name=daemon.name,
             ),
         )
 
@@ -83,20 +86,16 @@ class DaemonKillFault(ServiceFault):
             return min(listeners, key=lambda process: (process.start_ticks, process.pid))
         return max(processes, key=lambda process: process.kib)
 
-    def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:
-        """Record the daemon's name."""
-        return {"daemon": self._find_daemon(site).name}
-
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan, with a notice that names the daemon. Raises ``DriverError``."""
         plan = super().plan(site)
-        daemon = plan.state_before["daemon"]
+        daemon = _daemon_name(plan)
         return plan.with_notice(f"{self.units[0]} has no main process; the drill kills {daemon}")
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 30 s that the killed process has ended."""
         (kill,) = changes_of(plan)
-        daemon = f"{self.target}: {plan.state_before['daemon']} of {self.units[0]}"
+        daemon = f"{self.target}: {_daemon_name(plan)} of {self.units[0]}"
 
         def check_ended() -> FaultConfirmation:
             is_running = self.command_succeeds(site, kill.possible())
@@ -109,7 +108,7 @@ class DaemonKillFault(ServiceFault):
         """Confirm that the unit has a new daemon, and that its dependents are active."""
         (kill,) = changes_of(plan)
         unit = self.units[0]
-        daemon = plan.state_before["daemon"]
+        daemon = _daemon_name(plan)
 
         def check_returned() -> FaultConfirmation:
             along = plan.parameters["changes"][0]["along"]

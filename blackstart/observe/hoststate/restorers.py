@@ -172,7 +172,7 @@ def _is_at_work(
 
 
 def _is_owners_agent(unit: SystemdUnit, service: ServiceBehaviour | None) -> bool:
-    """Return whether a custom service runs as root, and is no compiled server or FUSE daemon."""
+    """Return whether a custom service runs as root, and is not a compiled server or FUSE daemon."""
     if service is None or not (unit.local or unit.file in ("transient", "generated")):
         return False
     as_root = [name for name, program in service.processes.items() if "root" in program.accounts]

@@ -28,6 +28,7 @@ from blackstart.model.hosts.service_units import MAAS_AGENT, MAAS_DHCP
 from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.logs import read_failure_reason
+from blackstart.observe.hoststate.subject import journal_command
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
@@ -123,7 +124,7 @@ def describe_repair(site: SiteDrivers, host: str, service: ServiceReference) -> 
 def log_advice(service: ServiceReference) -> str:
     """Return the command that shows why a service was down."""
     if service.manager == "systemd":
-        return Fix.advice("", f"journalctl -n 50 --no-pager -u {shlex.quote(service.name)}")
+        return journal_command(service.name)
     return Fix.advice("", f"{service.manager} logs --tail 50 {shlex.quote(service.name)}")
 
 
