@@ -59,6 +59,7 @@ from blackstart.plugin.fact_fixtures import (
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.masking import MaskingPlugin
+from blackstart.plugin.missing_site import stop_without_site
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import ExitCodePlugin
 from blackstart.plugin.pytest_private import require_supported_pytest, set_missing_option_defaults
@@ -463,10 +464,7 @@ def _parse_waivers(given: list[str]) -> dict[str, str]:
 def _inventory_of(config: pytest.Config) -> Inventory:
     inventory = config.stash.get(INVENTORY, None)
     if inventory is None:
-        raise pytest.UsageError(
-            "no site is selected; add --inventory FILE (for the built-in practice "
-            "cluster: inventory/rack.yaml)"
-        )
+        stop_without_site(config)
     return inventory
 
 

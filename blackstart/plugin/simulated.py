@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
+from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.plugin.user_code import has_user_code_run
 
 if TYPE_CHECKING:
@@ -58,10 +59,7 @@ def check_options(given: argparse.Namespace) -> None:
     if given.world is not None and not given.simulated:
         raise UsageError(WORLD_ALONE)
     if given.simulated and given.inventory is None:
-        raise UsageError(
-            "--simulated needs --inventory FILE (for the built-in practice cluster: "
-            "inventory/rack.yaml)"
-        )
+        raise UsageError(f"--simulated needs {suggest_inventory_option()}")
 
 
 @dataclass(frozen=True, slots=True, eq=False)

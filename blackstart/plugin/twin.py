@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import UsageError
+from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.runtime.directories import VERIFIED
 
 if TYPE_CHECKING:
@@ -68,7 +69,7 @@ def check_options(given: argparse.Namespace) -> None:
             raise UsageError(f"--{stray.replace('_', '-')} needs twins; add --twin")
         return
     if given.inventory is None:
-        raise UsageError("--twin needs --inventory FILE")
+        raise UsageError(f"--twin needs {suggest_inventory_option()}")
     for name, why in EXCLUDED.items():
         if getattr(given, name, None):
             raise UsageError(f"--twin cannot be combined with --{name}: {why}")
