@@ -6,8 +6,8 @@ import os
 import re
 import shlex
 import sys
-import time
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Literal
@@ -18,24 +18,22 @@ from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.drills.safety.journal import FILE_NAME, first_entries
-from blackstart.errors import BlackstartError, Refusal, UsageError
+from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_hint import SUGGESTED_TERM
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.plugin.publishing import DEFAULT_DRILLS, PARENT_REPORTS
 from blackstart.plugin.settings import read_settings
-from blackstart.plugin.simulated import DRILLS, NO_REAL_FAULT, NOTHING_PROVEN, WORLD_ALONE
-from blackstart.reports.findings.table import truncate_lines
-from blackstart.reports.findings.update import save_findings
-from blackstart.runtime.directories import RACK_INVENTORY, TWIN_DRILLS, site_path
+from blackstart.plugin.simulated import NO_REAL_FAULT, NOTHING_PROVEN, WORLD_ALONE
+from blackstart.runtime.directories import DRILLS, RACK_INVENTORY, site_path
 from blackstart.runtime.invocation import (
     blackstart_command,
-    module_command,
     program_command,
     pytest_command,
 )
-from blackstart.runtime.location import HERE, SiteAccessLocation, give_to_caller
-from blackstart.runtime.permissions import private_umask
+from blackstart.runtime.location import HERE, give_to_caller
 from blackstart.runtime.shipped import (
     PACKAGE,
     resolve_test_argument,
@@ -44,17 +42,9 @@ from blackstart.runtime.shipped import (
 )
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
-from blackstart.verify.automation import notify as telling
-from blackstart.verify.automation import publish as monitoring
-from blackstart.verify.automation.notify import DRILLS as REAL_DRILLS
-from blackstart.verify.automation.notify import drills_directory
+from blackstart.verify.automation.drill_run import DrillRun
+from blackstart.verify.automation.notify import drills_directory, notifying_about_drills
 
-RESULTS = Path("reports/results")
-LOG = Path("reports/drill.log")
-SIMULATED_HOME = Path(DRILLS).parent
-"""The directory of simulated drills, which are stored apart so that they never count as real."""
-SIMULATED_LOG = SIMULATED_HOME / "drill.log"
-TWIN_LOG = Path(TWIN_DRILLS).parent / "drill.log"
 TWIN_JOB = "scenarios/test_cold_start.py"
 """What ``--twin`` runs by default: the drill that few owners dare to run for real."""
 VALUE_OPTIONS = frozenset(
@@ -153,9 +143,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
       blackstart drill --arm home        run the drills on the site "home"
       blackstart drill --arm home -k dns run only the scenarios that match "dns"
 
-    Other arguments are passed to pytest; -v shows pytest's full output. --each, --all and -k select
-    from both the shipped scenarios and yours in scenarios/. To run only yours, give that directory
-    as an argument.
+    Other arguments are passed to pytest; -v shows every guard and invariant. --each, --all and -k
+    select from both the shipped scenarios and yours in scenarios/. To run only yours, give that
+    directory as an argument.
 
     --set NAME=VALUE overrides a parameter of the faults, such as duration=5m or share=90%. A
     stronger fault needs a limit in the target's consent (docs/reference/faults.md).
@@ -187,20 +177,16 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         words = [*select_scenarios(extent, pytest_args, TWIN_JOB), *twin_words, *conflicts]
         sys.exit(_drill_twins(inventory, inventory_file, words, pytest_args, keep=keep))
     if simulated:
-        sys.exit(
-            simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args, world)
-        )
+        scenarios = select_scenarios(extent, pytest_args)
+        sys.exit(simulate(inventory, inventory_file, scenarios, pytest_args, world))
     if world is not None:
         raise UsageError(WORLD_ALONE)
     planned = "--plan" in pytest_args
     if inventory.rack is None and arm is None and not planned and not is_given("inventory_file"):
         raise _default_site_not_armed(inventory.site)
     prompt_before_pytest(inventory)
-    location = location_of(inventory)
-    _simulate_if_no_machines(location, inventory_file, extent, pytest_args)
-    words = [f"--inventory={inventory_file}", *_site_drills_option(REAL_DRILLS)]
-    if not planned:
-        words += [f"--alluredir={site_path(RESULTS)}", "--clean-alluredir"]
+    _simulate_if_no_machines(inventory, inventory_file, extent, pytest_args)
+    words = [f"--inventory={inventory_file}", "--clean-alluredir"]
     if inventory.rack is not None:
         arm = arm or inventory.site
     if arm is not None:
@@ -211,23 +197,18 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package
     if MAIN_JOB in words and shipped_module_name(Path(MAIN_JOB).absolute()) is None:
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
-    words += [*_output_options(site_path(LOG), pytest_args), *pytest_args]
-    with telling.notifying_about_drills(inventory, pytest_args) as report_exit_code:
+    with (
+        _publishing(inventory, SiteKind.REAL, pytest_args) as (_, options),
+        notifying_about_drills(inventory, pytest_args) as report_exit_code,
+    ):
         if (
             inventory.rack is None
             and not _has_path_arguments(pytest_args)
             and not _selects_by_keyword(pytest_args)
         ):
             require_consent(inventory, short_path(inventory_file))
-        code = location.run(pytest_command(*words), keep=keep)
+        code = location_of(inventory).run(pytest_command(*words, *options), keep=keep)
         report_exit_code(code)
-    if code != UsageError.exit_code and not planned:
-        drills = drills_directory(pytest_args)
-        options = f"--results={site_path(RESULTS)}", f"--drills={drills}", "--after-drill"
-        HERE.run(module_command("blackstart", "report", *options))
-        print_overdue_findings(inventory, pytest_args)
-        monitoring.publish_results(inventory, drills)
-    _print_log_path(site_path(LOG), pytest_args)
     if (code, inventory.rack, extent) == (0, MAIN_RACK, None) and not pytest_args:
         _print_labelled(
             "next", f"{blackstart_command('drill --each')}  # one drill for each kind of fault"
@@ -236,9 +217,37 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     sys.exit(code)
 
 
-def _site_drills_option(default: Path) -> list[str]:
-    """Return ``--drills`` if the site's results are not in the working directory."""
-    return [f"--drills={site_path(default).absolute()}"] * (site_path(default) != default)
+@contextmanager
+def _publishing(
+    inventory: Inventory, kind: SiteKind, pytest_args: Sequence[str]
+) -> Iterator[tuple[DrillRun, list[str]]]:
+    """Publish the drills that run in the block. Yield their run, and options for pytest."""
+    default = (
+        DEFAULT_DRILLS[kind] if kind is SiteKind.SIMULATED else site_path(DEFAULT_DRILLS[kind])
+    )
+    drills = drills_directory(pytest_args)
+    drills = default if drills == site_path(DRILLS) else drills
+    run = DrillRun(inventory, kind, drills, default.parent, HERE.run)
+    options = [f"--drills={drills.absolute()}", f"{PARENT_REPORTS}={run.reports.absolute()}"]
+    if not wants_pytest_output(pytest_args):
+        options += QUIETLY
+    is_published = not {"--plan", "--no-report"}.intersection(pytest_args)
+    if is_published:
+        _make_directory_for_caller(run.reports)
+    is_complete = False
+    try:
+        yield run, [*options, *pytest_args]
+        is_complete = True
+    finally:
+        if is_published:
+            run.publish(with_allure=is_complete)
+
+
+def _make_directory_for_caller(directory: Path) -> None:
+    """Create a directory in which pytest can write, which runs as the user who ran sudo."""
+    missing = [folder for folder in (directory, *directory.parents) if not folder.exists()]
+    directory.mkdir(parents=True, exist_ok=True)
+    give_to_caller(*missing)
 
 
 def _join_option_values(words: Sequence[str]) -> Iterator[str]:
@@ -274,24 +283,12 @@ def _drill_twins(
     *,
     keep: bool,
 ) -> int:
-    """Run drills on twins, write their report, and return their exit code.
-
-    Nothing is published, because that would contact the real site's broker and notification
-    services.
-    """
+    """Run drills on twins, write their report, and return their exit code."""
     prompt_before_pytest(inventory)
-    given = drills_directory(pytest_args)
-    drills = site_path(TWIN_DRILLS) if given == site_path(REAL_DRILLS) else given
-    began, earlier = time.time(), set(drills.glob("*"))
-    own = [f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"]
-    own += _site_drills_option(TWIN_DRILLS)
-    command = pytest_command(*words, *own, *_output_options(TWIN_LOG, pytest_args), *pytest_args)
-    code = location_of(inventory).run(command, keep=keep)
-    if set(drills.glob("*")) != earlier:
-        _write_short_report(drills, began, TWIN_LOG.parent)
-        print_overdue_findings(inventory, pytest_args)
-    _print_log_path(TWIN_LOG, pytest_args)
-    return code
+    site_options = f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"
+    with _publishing(inventory, SiteKind.TWIN, pytest_args) as (_, options):
+        command = pytest_command(*words, *site_options, *options)
+        return location_of(inventory).run(command, keep=keep)
 
 
 def _default_site_not_armed(site: str) -> Refusal:
@@ -317,32 +314,24 @@ def _print_labelled(label: str, text: str) -> None:
 
 
 def _simulate_if_no_machines(
-    location: SiteAccessLocation, inventory_file: str, extent: Extent, pytest_args: Sequence[str]
+    inventory: Inventory, inventory_file: str, extent: Extent, pytest_args: Sequence[str]
 ) -> None:
     """Run a simulated drill first if the rack's machines have not been built yet.
 
     If they cannot run on this computer at all, exit as unproven after the simulated drills.
     """
+    location = location_of(inventory)
     if location.why_cannot_run is not None:
         echo(f"the practice cluster cannot run on this computer: {location.why_cannot_run}")
         echo("running simulated drills instead")
-        simulate(inventory_file, select_scenarios(extent, pytest_args), pytest_args)
+        simulate(inventory, inventory_file, select_scenarios(extent, pytest_args), pytest_args)
         sys.exit(Refusal.exit_code)
     if not pytest_args and location.prepare():
         echo(
             "running a simulated drill first; then the rack (the practice cluster of "
             "VMs) is built for the real drill"
         )
-        simulate(inventory_file, select_scenarios(None, ()))
-
-
-def print_overdue_findings(inventory: Inventory, pytest_args: Sequence[str]) -> None:
-    """Print a line for each finding that is past its due date."""
-    late, trouble = save_findings(inventory, drills_directory(pytest_args))
-    for line in truncate_lines(late):
-        echo(f"overdue: {line}")
-    if trouble:
-        echo(trouble, err=True)
+        simulate(inventory, inventory_file, select_scenarios(None, ()))
 
 
 def require_consent(inventory: Inventory, file: str) -> None:
@@ -366,29 +355,9 @@ def require_consent(inventory: Inventory, file: str) -> None:
 
 
 def wants_pytest_output(pytest_args: Sequence[str]) -> bool:
-    """Return whether the arguments ask for pytest's own output instead of the short form."""
+    """Return whether the arguments ask for pytest's own header, tracebacks and summary."""
     pattern = r"-v+$|--verbose|--tb|-s$|-r[a-zA-Z]+$|--co$|--collect-only|--fixtures|--setup-"
     return any(re.match(pattern, word) for word in pytest_args)
-
-
-def _output_options(log: Path, pytest_args: Sequence[str]) -> list[str]:
-    """Return the pytest options for the short output, and empty the log unless it is a plan."""
-    if wants_pytest_output(pytest_args):
-        return []
-    if "--plan" in pytest_args:
-        return [f"--drill-log={os.devnull}", *QUIETLY]
-    made = [folder for folder in log.parents if not folder.exists()]
-    log.parent.mkdir(parents=True, exist_ok=True)
-    log.write_text("", "utf-8")
-    give_to_caller(*made, log)
-    return [f"--drill-log={log}", *QUIETLY]
-
-
-def _print_log_path(log: Path, pytest_args: Sequence[str]) -> None:
-    """Print where the log is, if this run wrote anything to it."""
-    logged = not wants_pytest_output(pytest_args) and "--plan" not in pytest_args
-    if logged and log.is_file() and log.stat().st_size:
-        _print_labelled("log", str(log))
 
 
 def select_scenarios(
@@ -413,6 +382,7 @@ def _has_path_arguments(pytest_args: Sequence[str]) -> bool:
 
 
 def simulate(
+    inventory: Inventory,
     inventory_file: str,
     chosen: Sequence[str],
     pytest_args: Sequence[str] = (),
@@ -422,35 +392,14 @@ def simulate(
 
     ``chosen`` selects the scenarios, and ``world`` is a file of failures to simulate.
     """
-    own = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
-    command = pytest_command(*chosen, *own, "-pno:cacheprovider")
+    words = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
     if world is not None:
-        command.append(f"--world={world}")
-    given = drills_directory(pytest_args)
-    drills = Path(DRILLS) if given == site_path(REAL_DRILLS) else given
-    began, earlier = time.time(), set(drills.glob("*"))
-    code = HERE.run([*command, *_output_options(SIMULATED_LOG, pytest_args), *pytest_args])
-    ran = set(drills.glob("*")) - earlier
-    if code != UsageError.exit_code and "--plan" not in pytest_args and ran:
-        _write_short_report(drills, began, SIMULATED_HOME)
-    _print_log_path(SIMULATED_LOG, pytest_args)
-    if code != UsageError.exit_code and not wants_pytest_output(pytest_args):
-        begins = [begin for _, begin in first_entries(drill / FILE_NAME for drill in ran)]
+        words.append(f"--world={world}")
+    with _publishing(inventory, SiteKind.SIMULATED, pytest_args) as (run, options):
+        code = HERE.run(pytest_command(*chosen, *words, "-pno:cacheprovider", *options))
+    if code != UsageError.exit_code:
+        journals = (drill / FILE_NAME for drill in run.list_new_drills())
+        begins = [begin for _, begin in first_entries(journals)]
         is_shipped = begins and not any(begin.get("user_code") for begin in begins)
         echo(NOTHING_PROVEN if is_shipped else NO_REAL_FAULT)
     return code
-
-
-def _write_short_report(drills: Path, since: float, home: Path) -> None:
-    """Write the report's summary page below ``home``, with a hint on how to add Allure's pages."""
-    from blackstart.reports.drill.allure import render_without_allure
-
-    with_allure = f"{program_command()} report --results {home}/results"
-    try:
-        with private_umask():
-            page = render_without_allure(drills, since, home / "html", with_allure)
-        give_to_caller(page.parent)
-    except (BlackstartError, OSError) as error:
-        echo(f"the report could not be written: {error}", err=True)
-    else:
-        _print_labelled("report", str(page))

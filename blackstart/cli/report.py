@@ -4,21 +4,15 @@ from __future__ import annotations
 
 import shlex
 from contextlib import nullcontext
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
-from blackstart.loader.site_directory import find_site_directories
-from blackstart.model.site.inventory import Inventory
 from blackstart.reports.drill.allure import render
-from blackstart.reports.history.record import history
-from blackstart.reports.history.status import StoredSiteStatus
-from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.permissions import private_umask
 from blackstart.ui.heartbeat import ProgressHeartbeat
 from blackstart.ui.terminal import format_line
-from blackstart.verify.automation.publish import read_status
+from blackstart.verify.automation.publish import read_report_status
 
 FOLDER = click.Path(file_okay=False, path_type=Path)
 
@@ -80,14 +74,3 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
         click.echo(f"to view the report at http://127.0.0.1:8000/, run: {served}")
     elif open_hint:
         click.echo(f"to view the report, open {index.as_uri()} in a browser")
-
-
-def read_report_status(inventory: Inventory, file: str, drills: Path) -> StoredSiteStatus:
-    """Read the status that the site's status page shows."""
-    if drills.match(str(DRILLS)):
-        directories = SiteDirectories(results=drills.parents[1])
-    else:
-        directories, _ = find_site_directories(Path(file), inventory.site)
-    with using_directories(directories):
-        past = history(inventory, drills, datetime.now(UTC).date())
-        return read_status(inventory, past, drills, file)

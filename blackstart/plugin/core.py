@@ -27,7 +27,7 @@ from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.printable import printable
 from blackstart.pace import SLOWNESS
-from blackstart.plugin import settings, suites, twin
+from blackstart.plugin import publishing, settings, suites, twin
 from blackstart.plugin.census import (
     checked_inventory,
     connect_site,
@@ -74,7 +74,6 @@ from blackstart.plugin.scenarios import (
 )
 from blackstart.plugin.service_drills import ServiceDrillsPlugin, target_unit_or_container
 from blackstart.plugin.shared_options import PREFIXED_INVENTORY, is_defined
-from blackstart.plugin.simulated import DRILLS as SIMULATED_DRILLS
 from blackstart.plugin.simulated import SimulatedSitePlugin, add_options, check_options
 from blackstart.plugin.targets import (
     TARGETS,
@@ -93,7 +92,6 @@ from blackstart.plugin.targets import (
 from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
 from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
 from blackstart.plugin.verify import NO_XDIST
-from blackstart.runtime.directories import TWIN_DRILLS
 from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.runtime.shipped import resolve_shipped, shipped_module_name
 from blackstart.ui.streams import filter_streams
@@ -144,7 +142,7 @@ SIMULATED = pytest.StashKey[SimulatedSitePlugin]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
 TWINS: pytest.StashKey[TwinSessionPlugin] = pytest.StashKey()
 """The stash key of the site's twins; it is set only with ``--twin``."""
-DRILLS = "reports/drills"
+PUBLISHING = pytest.StashKey[publishing.PublishingPlugin]()
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
 """Matches the control sequences that pytest itself sends: redraws, colours and tab progress."""
 
@@ -242,26 +240,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "checks (the default), all (checks and scenarios), or none",
     )
     group.addoption(
-        "--drill-log",
-        metavar="FILE",
-        help="write the full output of drills to this file, and print one line for each phase",
-    )
-    group.addoption(
         "--rehearsal",
         metavar="FILE",
         help="the plan of restores that `blackstart rehearse` has written",
-    )
-    group.addoption(
-        "--drills",
-        metavar="DIR",
-        default=DRILLS,
-        help="the directory in which drills store their evidence (default: %(default)s)",
     )
     # `blackstart schedule` passes these.
     group.addoption("--of-schedule", default="", help=SUPPRESS)
     group.addoption("--outlook", help=SUPPRESS)
     group.addoption("--outlook-at", type=float, help=SUPPRESS)
     add_options(group)
+    publishing.add_options(group)
     settings.add_options(group)
     suites.add_options(group)
     twin.add_options(group)
@@ -299,13 +287,19 @@ def load_site(early_config: pytest.Config) -> None:
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
             unread = ExitStack()
             unread.enter_context(private_umask())
-            unread.enter_context(repeating_options(inventory=given.inventory, drills=given.drills))
+            publisher = publishing.PublishingPlugin(given, early_config.rootpath, inventory)
+            early_config.stash[PUBLISHING] = publisher
+            drills = publisher.drills_in_commands
+            unread.enter_context(repeating_options(inventory=given.inventory, drills=drills))
             early_config.add_cleanup(unread.close)
             if given.simulated:
                 early_config.stash[SIMULATED] = SimulatedSitePlugin.from_options(given, inventory)
             words = [str(word) for word in early_config.invocation_params.args]
             if given.twin and twins is None:
-                twins = twin.become_reader_process(given, inventory, pytest_command(*words))
+                location_of(inventory).enter(pytest_command(*words))
+                with publisher.around_sandbox() as options:
+                    command = pytest_command(*options, *words)
+                    twins = twin.become_reader_process(given, inventory, command)
             if twins is not None:
                 early_config.stash[TWINS] = twins
                 inventory = early_config.stash[INVENTORY] = twins.inventory
@@ -351,12 +345,11 @@ def pytest_configure(config: pytest.Config) -> None:
     )
     if SIMULATED in config.stash:
         config.pluginmanager.register(config.stash[SIMULATED], "blackstart-simulated")
-        if config.option.drills == DRILLS:
-            config.option.drills = SIMULATED_DRILLS
     if TWINS in config.stash:
         config.pluginmanager.register(config.stash[TWINS], "blackstart-twins")
-        if config.option.drills == DRILLS:
-            config.option.drills = str(TWIN_DRILLS)
+    if PUBLISHING in config.stash:
+        config.option.drills = config.stash[PUBLISHING].drills_option
+        config.pluginmanager.register(config.stash[PUBLISHING], "blackstart-publishing")
     config.pluginmanager.register(NoRerunPlugin(), "blackstart-reruns")
     _register_result_plugins(config)
     planned = _inventory_of(config) if config.stash.get(UNASKED, False) else None

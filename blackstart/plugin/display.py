@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from blackstart.ui.status import StatusLine
 
 DISPLAY: pytest.StashKey[TerminalOutputPlugin] = pytest.StashKey()
+LOG = pytest.StashKey[Path]()
+"""The stash key of the file that gets the full output of drills, if there is one."""
 
 
 class TerminalOutputPlugin:
@@ -44,20 +46,20 @@ class TerminalOutputPlugin:
         self._status: StatusLine | None = None
         self._started = 0
         self._total = 0
-        if config.getoption("drill_log") and sys.stdout is not None and sys.stdout.isatty():
+        if is_brief(config) and sys.stdout is not None and sys.stdout.isatty():
             # pytest redirects descriptor 1 during a test, so keep a copy of the terminal's.
             copy = os.dup(sys.stdout.fileno())
             self._terminal = os.fdopen(
                 copy, "w", encoding=sys.stdout.encoding, errors="backslashreplace"
             )
-        if self._terminal is not None and can_redraw(self._terminal) and is_quiet(config):
+        if self._terminal is not None and can_redraw(self._terminal) and _captures_output(config):
             from blackstart.ui.status import StatusLine
 
             self._status = StatusLine(self._terminal)
         self._step, self._step_began = "", 0.0
         self._heartbeat = ProgressHeartbeat(self._print_step)
         self._log_descriptor: int | None = None
-        if self._status is None and is_quiet(config) and sys.stdout is not None:
+        if self._status is None and is_brief(config) and sys.stdout is not None:
             with suppress(OSError):
                 self._log_descriptor = os.dup(sys.stdout.fileno())
 
@@ -78,6 +80,7 @@ class TerminalOutputPlugin:
             return
         is_time = label[:1].isspace()
         with self.without_status():
+            self._end_pytest_line()
             print_line(
                 self._console, label, text, style or ("dim" if is_time else label_style(label))
             )
@@ -102,12 +105,22 @@ class TerminalOutputPlugin:
     def write_plain(self, line: str) -> None:
         """Print a line through pytest's reporter, even while pytest captures output."""
         reporter = self._config.pluginmanager.getplugin("terminalreporter")
+        if reporter is None:  # -p no:terminal
+            return
+        self._end_pytest_line()
         with self.uncaptured():
-            reporter.ensure_newline()
-            if self._config.get_terminal_writer().width_of_current_line:  # a progress letter
-                reporter.write_line("")
             reporter.write_line(sanitize(line))
             reporter.flush()  # so that a log file gets it immediately, too
+
+    def _end_pytest_line(self) -> None:
+        """End the line on which pytest has printed a file's name or a progress letter."""
+        reporter = self._config.pluginmanager.getplugin("terminalreporter")
+        if reporter is not None and self._config.get_terminal_writer().width_of_current_line:
+            with self.uncaptured():
+                reporter.ensure_newline()
+                if self._config.get_terminal_writer().width_of_current_line:
+                    reporter.write_line("")
+                reporter.flush()
 
     def uncaptured(self) -> AbstractContextManager[None]:
         """Return a context in which pytest does not capture output."""
@@ -132,28 +145,52 @@ class TerminalOutputPlugin:
     @pytest.hookimpl(wrapper=True)
     def pytest_collection(self) -> Generator[None, object, object]:
         """Show progress while the scenarios are imported."""
-        with self.showing_status("loading scenarios"):
+        with self.showing_status("loading scenarios") if is_quiet(self._config) else nullcontext():
             return (yield)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Erase the progress line before pytest reports the collection, and count the drills."""
-        self._total = sum(map(_has_heading, session.items))
+        self._total = sum(map(self._has_heading, session.items))
         if self._status is not None:
             self._status.stop()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None, object, object]:
         """Print the name of each drill, and show its progress while it runs."""
-        if not is_quiet(self._config) or not _has_heading(item):
+        if not replaces_progress(self._config, is_drill=bool(item.get_closest_marker("drill"))):
             return (yield)
+        with self._without_file_names():
+            if not self._has_heading(item):
+                return (yield)
+            self._print_heading(item)
+            with self.showing_status("connecting to the site"):
+                return (yield)
+
+    def _has_heading(self, item: pytest.Item) -> bool:
+        """Return whether a test will print anything; the summary explains the others."""
+        is_listed = is_quiet(self._config) or item.get_closest_marker("drill") is not None
+        return is_listed and will_run(item)
+
+    def _print_heading(self, item: pytest.Item) -> None:
         self._started += 1
-        position = f" ({self._started} of {self._total})" * (self._total > 1)
+        position = f" ({self._started} of {self._total})" if self._total > 1 else ""
         if self._started > 1:
             self.print("", "")
         self.print("plan" if self._config.getoption("plan") else "drill", item.name + position)
-        with self.showing_status("connecting to the site"):
-            return (yield)
+
+    @contextmanager
+    def _without_file_names(self) -> Iterator[None]:
+        """Keep pytest from printing the file's name, which would follow a drill's heading."""
+        reporter = self._config.pluginmanager.getplugin("terminalreporter")
+        was_shown = getattr(reporter, "showfspath", False)
+        if was_shown:
+            reporter.showfspath = False
+        try:
+            yield
+        finally:
+            if was_shown:
+                reporter.showfspath = True
 
     @contextmanager
     def showing_status(self, text: str) -> Iterator[None]:
@@ -188,9 +225,33 @@ class TerminalOutputPlugin:
                 self._terminal.close()
 
 
+def will_run(item: pytest.Item) -> bool:
+    """Return whether a test has a target, and is not marked to be skipped."""
+    return item.get_closest_marker("skip") is None and not lacks_target(item)
+
+
 def is_quiet(config: pytest.Config) -> bool:
     """Return whether blackstart prints all output itself, as in ``blackstart drill``."""
-    return bool(config.getoption("drill_log")) and config.get_verbosity() < -1
+    is_wrapped = config.getoption("parent_reports") or config.getoption("drill_log")
+    return bool(is_wrapped) and config.get_verbosity() < -1
+
+
+def is_brief(config: pytest.Config) -> bool:
+    """Return whether a drill prints one line for each phase, and its details only to the log."""
+    return config.get_verbosity() < 1 or bool(config.getoption("drill_log"))
+
+
+def replaces_progress(config: pytest.Config, *, is_drill: bool) -> bool:
+    """Return whether a heading and a result replace pytest's progress letter for a test."""
+    is_parallel = config.pluginmanager.has_plugin("dsession")  # the workers' output is not shown
+    return is_quiet(config) or (is_drill and config.get_verbosity() < 1 and not is_parallel)
+
+
+def _captures_output(config: pytest.Config) -> bool:
+    """Return whether nothing but blackstart writes to the terminal during a drill."""
+    is_shared = config.getoption("usepdb", False) or config.getoption("trace", False)
+    is_captured = config.getoption("capture", "no") in ("fd", "sys") and not is_shared
+    return is_quiet(config) or (is_captured and config.get_verbosity() < 1)
 
 
 def drill_observers(
@@ -215,14 +276,14 @@ def drill_observers(
 
     if DISPLAY not in config.stash:
         config.stash[DISPLAY] = TerminalOutputPlugin(config)
-    display, log = config.stash[DISPLAY], config.getoption("drill_log")
+    display = config.stash[DISPLAY]
     display.has_drilled = True
-    writer = NonBlockingWriter(display.print_formatted if log else display.write_plain)
+    writer = NonBlockingWriter(display.print_formatted if is_brief(config) else display.write_plain)
     heartbeat = DrillHeartbeat(writer)
     config.add_cleanup(heartbeat.stop)
     write = heartbeat.write
-    # The display has its own heartbeat in a quiet run, and a simulated drill never waits.
-    first = () if simulated or is_quiet(config) else (heartbeat,)
+    # The display has its own heartbeat for the short output, and a simulated drill never waits.
+    first = () if simulated or replaces_progress(config, is_drill=True) else (heartbeat,)
 
     @contextmanager
     def uncaptured() -> Iterator[None]:
@@ -235,10 +296,10 @@ def drill_observers(
     files = (
         (EvidenceFileWriter(), AllureObserver()) if full else (EvidenceFileWriter(pictures=False),)
     )
-    if not log:
+    if not is_brief(config):
         summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)
         return CompositeDrillObserver((*first, ProgressPrinter(clock, write), *files, summary))
-    logged = ProgressPrinter(clock, _line_appender(config.invocation_params.dir / log))
+    logged = ProgressPrinter(clock, _line_appender(config.stash.get(LOG, Path(os.devnull))))
     if config.getoption("plan"):
         return CompositeDrillObserver(
             (logged, FaultPlanPrinter(write, writer.wait_until_written, display.reported))
@@ -264,8 +325,3 @@ def _line_appender(file: Path) -> Callable[[str], None]:
             log.write(f"{mask(line)}\n")
 
     return append
-
-
-def _has_heading(item: pytest.Item) -> bool:
-    """Return whether a test will print anything; the summary explains the others."""
-    return item.get_closest_marker("skip") is None and not lacks_target(item)

@@ -215,14 +215,14 @@ def boot_graph(
 @pytest.fixture
 def boot_prediction(site: SiteDrivers, pytestconfig: pytest.Config) -> BootPredictionInputs:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
-    from blackstart.plugin.display import DISPLAY, is_quiet
+    from blackstart.plugin.display import DISPLAY, is_brief
     from blackstart.predict.forecast.boot_inputs import boot_inputs_of
     from blackstart.predict.graph.build import boot_graph as built
     from blackstart.predict.graph.outlook import predict_cold_start
     from blackstart.reports.drill.previous_times import boot_recovery_history
 
     display = pytestconfig.stash.get(DISPLAY, None)
-    if display and is_quiet(pytestconfig) and not site.simulated:  # it can take minutes
+    if display and is_brief(pytestconfig) and not site.simulated:  # it can take minutes
         display.print("read", "each host's boot configuration, to predict the start order")
     drills = pytestconfig.rootpath / str(pytestconfig.getoption("drills"))
     inventory = site.inventory

@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
     from blackstart.practice.simulation.world import SimulatedSiteState
 
-DRILLS = "reports/simulated/drills"
-"""The default directory of simulated drills, which is separate from that of real ones."""
 NOTHING_PROVEN = (
     "SIMULATED: no real machine was contacted, so this proves nothing about the real site"
 )
@@ -115,5 +113,5 @@ class SimulatedSitePlugin:
     def pytest_unconfigure(self, config: pytest.Config) -> None:
         """Print the reminder that nothing was proven, unless ``blackstart drill`` prints it."""
         reporter = config.pluginmanager.getplugin("terminalreporter")
-        if reporter is not None and not config.getoption("drill_log"):
+        if reporter is not None and not config.getoption("parent_reports"):
             reporter.write_line(NO_REAL_FAULT if has_user_code_run(config) else NOTHING_PROVEN)

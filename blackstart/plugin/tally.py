@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.values.text import count, join_first
 from blackstart.plugin.consent_hints import consent_hints
-from blackstart.plugin.display import TerminalOutputPlugin, is_quiet
+from blackstart.plugin.display import TerminalOutputPlugin, is_quiet, replaces_progress
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED, RESULT_CODE, SHOWN
 from blackstart.plugin.user_code import has_user_code_run
 
@@ -64,11 +64,16 @@ class DrillSummaryPlugin:
         self._offline = offline
         self._tests: dict[str, _TestResult] = {}
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_report_teststatus(self, report: pytest.TestReport) -> tuple[str, str, str] | None:
-        """Suppress pytest's progress letters and failure lines, which the summary replaces."""
+    @pytest.hookimpl(wrapper=True)
+    def pytest_report_teststatus(self, report: pytest.TestReport) -> Generator[None, Any, Any]:
+        """Suppress pytest's progress letters, and in ``blackstart drill`` its failure lines too."""
+        status = yield
+        is_drill = "drill" in getattr(report, "keywords", ())
+        if not replaces_progress(self._config, is_drill=is_drill):
+            return status
         if not is_quiet(self._config) or (report.passed and report.when != "call"):
-            return None
+            category, _, word = status
+            return category, "", word
         return _HIDDEN if report.failed else report.outcome, "", report.outcome.upper()
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
@@ -100,7 +105,7 @@ class DrillSummaryPlugin:
         return _BY_EXIT_CODE.get(exit_code, "unproven")
 
     def pytest_terminal_summary(self, exitstatus: int) -> None:
-        """Print the reasons, and in ``blackstart drill`` also the count and the next step."""
+        """Print the reasons that pytest does not show, the count and the next step."""
         quiet = is_quiet(self._config)
         shown = [it for it in RESULTS if quiet or it == "skipped"]
         for result in shown:
@@ -110,7 +115,7 @@ class DrillSummaryPlugin:
             self._display.print_unwrapped("consent", hint)
         if quiet and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             self._display.print("result", "no scenario matches the selection, so no drill ran")
-        elif quiet and self._tests and not self._offline:
+        elif replaces_progress(self._config, is_drill=True) and self._tests and not self._offline:
             self._print_count()
 
     def _print_reasons(self, result: str) -> None:

@@ -93,7 +93,8 @@ def become_reader_process(
 ) -> TwinSessionPlugin:
     """Read the real site, run ``command`` in the sandbox, and exit with its exit code.
 
-    Returns only with ``--plan``, for which nothing boots. Raises ``BlackstartError``.
+    The process must already be in the site's network. Returns only with ``--plan``, for which
+    nothing boots. Raises ``BlackstartError``.
     """
     from blackstart.connect.access import ssh_runner, ssh_targets
     from blackstart.connect.locate import location_of
@@ -109,7 +110,6 @@ def become_reader_process(
 
     limit, kept = parse_limit(given.twin_limit), stored.cache_directory(given.twin_cache)
     location, console = location_of(inventory), EscapingConsole(highlight=False)
-    location.enter(command)
     reader_process.die_with_parent()
     records = Path.cwd() / VERIFIED / "twin"
     options = TwinSiteOptions(

@@ -17,6 +17,12 @@ VERIFIED = Path("reports/verify")
 DRILLS = Path("reports/drills")
 TWIN_DRILLS = Path("reports/twin/drills")
 """The default directory of twin drills, which is separate from that of real ones."""
+SIMULATED_DRILLS = Path("reports/simulated/drills")
+"""The default directory of simulated drills, which never count as real ones."""
+DRILL_LOG = "drill.log"
+"""The file beside the drills that has the full output of the latest run."""
+ALLURE_RESULTS = "results"
+"""The directory beside the drills that has the Allure results of the latest run."""
 RACK_INVENTORY = "inventory/rack.yaml"
 """The inventory of the built-in rack, which commands use if no default site is set."""
 SITE_VARIABLE = "BLACKSTART_INVENTORY"

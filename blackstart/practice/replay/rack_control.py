@@ -248,7 +248,7 @@ class RackReplayEnvironment:
             "--inventory",
             str(inventory),
         ]
-        words += ["--arm", self.inventory.site, "--drills", str(directory)]
+        words += ["--arm", self.inventory.site, "--drills", str(directory), "--no-report", "-v"]
         for guard, reason in {**drill.waive, "drift": REPLAYED}.items():
             words += ["--waive", f"{guard}={reason}"]
         done = self._run_module("pytest", *words, timeout_s=DRILL_S)

@@ -202,12 +202,14 @@ def render(  # noqa: PLR0913 - a keyword each
     return out / INDEX
 
 
-def render_without_allure(drills: Path, since: float, out: Path, later: str) -> Path:
+def render_without_allure(
+    drills: Path, since: float, out: Path, later: str, read_status: StatusReader | None = None
+) -> Path:
     """Write the report without Allure, after a run that began at the Unix time ``since``.
 
     ``later`` tells the reader how to get the Allure page. Raises the same errors as ``render``.
     """
-    found = load_report_contents(out / "none", drills, since)
+    found = load_report_contents(out / "none", drills, since, read_status)
     if not found.all_drills:
         raise ReportGenerationError(f"nothing to show: no drills in {drills}")
     if not _may_replace_folder(out):

@@ -26,7 +26,7 @@ from blackstart.model.results.fixes import (
     labelled,
 )
 from blackstart.model.results.host_comparison import COPY_OF
-from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.site.without_ssh import WATCHED_ONLY
@@ -162,7 +162,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     if (directory / NO_PICTURES).exists():
         why = (directory / NO_PICTURES).read_text("utf-8").strip()
         yield LabelledOutputLine("pictures", f"not drawn: {why}")
-    yield LabelledOutputLine("next", _next_step(summary))
+    yield LabelledOutputLine("next", _next_step(summary), brief=_needs_retest(summary))
 
 
 def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
@@ -371,26 +371,31 @@ def _describe_changes(summary: DrillSummary) -> str:
     return f"{len(undeclared)} unexpected: {shown}"
 
 
+def _needs_retest(summary: DrillSummary) -> bool:
+    """Return whether a real drill ran, and decided that its test does not pass."""
+    is_real = summary.kind is SiteKind.REAL and not summary.plan_only
+    has_decided = summary.decided_in == summary.id and not summary.refused
+    return is_real and has_decided and summary.verdict is not Verdict.PASS
+
+
 def _next_step(summary: DrillSummary) -> str:
+    """Return the command that shows the evidence of a pass, or that repeats the scenario."""
     if summary.kind is not SiteKind.REAL:
         return _next_step_after_copy(summary)
-    has_site_failed = any(
-        item.name not in OF_TEST for item in summary.judgements_with(Verdict.FAIL)
-    )
-    if summary.rescue and (summary.open_faults or has_site_failed):
-        return summary.rescue[0]
+    if summary.open_faults:
+        return f"{blackstart_command('recover')}  # revert the open fault"
     # Only the rack records more about its environment than the kernels of the hosts.
     on_rack = any(not key.startswith("kernel of ") for key in summary.environment)
     if summary.refused:
         return "fix the cause of the refusal, then run the same command again"
     if summary.plan_only:
         return step_after_plan(None if on_rack else summary.site)
-    site = "" if on_rack else f" --arm {summary.site}"
     if summary.verdict is Verdict.PASS:
-        return blackstart_command("drill --all") + site
+        return f"{blackstart_command('report --open-hint')}  # review the evidence"
     selection = select_scenario(summary.scenario, summary.test)
-    again = shlex.join([*selection, *summary.strength.options()])
-    return blackstart_command(f"drill {again}") + site
+    arming = () if on_rack else ("--arm", summary.site)
+    arguments = shlex.join([*selection, *summary.strength.options(), *arming])
+    return f"{blackstart_command(f'drill {arguments}')}  # retest after the repair"
 
 
 def _next_step_after_copy(summary: DrillSummary) -> str:

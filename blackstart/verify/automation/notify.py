@@ -54,11 +54,12 @@ def notifying_about_drills(
 ) -> Iterator[Callable[[int], None]]:
     """Send one notification about the drills that ran in the block, even if it is interrupted.
 
-    The deliveries are recorded in each drill's journal. Nothing is sent without ``--unattended``,
-    or with ``--twin``. Pass pytest's exit code to the function that this yields.
+    Nothing is sent without ``--unattended``, or with ``--twin`` or ``--no-report``. Pass pytest's
+    exit code to the function that this yields.
     """
     exit_codes: list[int] = []
-    if inventory.notify is None or "--unattended" not in pytest_args or "--twin" in pytest_args:
+    is_excluded = "--twin" in pytest_args or "--no-report" in pytest_args
+    if inventory.notify is None or "--unattended" not in pytest_args or is_excluded:
         yield exit_codes.append
         return
     drills = drills_directory(pytest_args)
@@ -66,14 +67,27 @@ def notifying_about_drills(
     try:
         yield exit_codes.append
     finally:
-        recorded = tuple(read_site_drills(list_journal_files(drills) - before, inventory.site))
-        summary = _summarize_drills(inventory, drills, recorded)
-        if summary.verdict is Verdict.PASS and Verdict.FAIL.exit_code in exit_codes:
-            headline = "the drills passed, but a test or fixture without a drill failed"
-            lines = summary.body.splitlines()
-            summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
-        sent_at = datetime.now(UTC)
-        _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
+        notify_about_drills(inventory, drills, before, exit_codes[0] if exit_codes else None)
+
+
+def notify_about_drills(
+    inventory: Inventory, drills: Path, earlier_journals: frozenset[Path], exit_code: int | None
+) -> None:
+    """Send one notification about the new drills, if the inventory has ``notify:``.
+
+    ``exit_code`` is pytest's, if it has ended. The deliveries are recorded in each drill's journal.
+    """
+    if inventory.notify is None:
+        return
+    journal_files = list_journal_files(drills) - earlier_journals
+    recorded = tuple(read_site_drills(journal_files, inventory.site))
+    summary = _summarize_drills(inventory, drills, recorded)
+    if summary.verdict is Verdict.PASS and exit_code == Verdict.FAIL.exit_code:
+        headline = "the drills passed, but a test or fixture without a drill failed"
+        lines = summary.body.splitlines()
+        summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
+    sent_at = datetime.now(UTC)
+    _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 
 
 def _record_deliveries(

@@ -27,7 +27,13 @@ from blackstart.reports.history.verifications import (
     as_of_today,
     read_verifications,
 )
-from blackstart.runtime.directories import DRILLS, VERIFIED, site_path, using_directories
+from blackstart.runtime.directories import (
+    DRILLS,
+    VERIFIED,
+    SiteDirectories,
+    site_path,
+    using_directories,
+)
 from blackstart.runtime.redaction import mask
 from blackstart.secrets import resolve
 from blackstart.ui.output import write_atomically
@@ -135,6 +141,17 @@ def read_status(
         watch.stale_after if watch else None,
         status.last,
     )
+
+
+def read_report_status(inventory: Inventory, file: str, drills: Path) -> StoredSiteStatus:
+    """Read the status that the status page shows, for a report of these drills."""
+    if drills.match(str(DRILLS)):
+        directories = SiteDirectories(results=drills.parents[1])
+    else:
+        directories, _ = find_site_directories(Path(file), inventory.site)
+    with using_directories(directories):
+        past = history(inventory, drills, datetime.now(UTC).date())
+        return read_status(inventory, past, drills, file)
 
 
 def _read_watch_state(site: str) -> tuple[WatchState | None, str]:

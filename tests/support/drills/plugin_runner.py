@@ -63,4 +63,4 @@ def run(
     pytester.makeconftest(CONFTEST.format(lies=lies))
     pytester.makepyfile(test_scenarios=SCENARIO)
     pytester.syspathinsert(ROOT)
-    return start(pytester, "--inventory", "lab.yaml", *args)
+    return start(pytester, "--inventory", "lab.yaml", "--no-report", *args)

@@ -68,6 +68,10 @@ class Told:
         }
 
 
+VERBOSE = ("-v", "--no-report")
+"""The options that print every phase, and leave the checkout's report as it is."""
+
+
 @dataclass
 class DrillRoom:
     """Runs drills one after the other, their evidence below one directory."""
@@ -87,7 +91,7 @@ class DrillRoom:
         words = [*chosen, "--inventory", str(self.inventory), "--arm", load(self.inventory).site]
         with (self.directory / "terminal").open("wb") as terminal:
             harness = subprocess.Popen(
-                [sys.executable, "-m", "pytest", *words, "--drills", str(self.drills)],
+                [sys.executable, "-m", "pytest", *words, "--drills", str(self.drills), *VERBOSE],
                 cwd=ROOT,
                 stdin=subprocess.DEVNULL,
                 stdout=terminal,
@@ -121,7 +125,7 @@ class DrillRoom:
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site
         words = ["-k", f"{scenario}[{node}]", "--inventory", str(inventory), "--arm", site]
-        words += ["--alluredir", str(results), "--drills", str(self.drills)]
+        words += ["--alluredir", str(results), "--drills", str(self.drills), *VERBOSE]
         done = subprocess.run(
             [sys.executable, "-m", "pytest", str(Path("scenarios") / file), *words],
             cwd=ROOT,

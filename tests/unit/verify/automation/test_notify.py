@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from blackstart.cli.drill import print_overdue_findings
 from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drivers import notify
 from blackstart.loader.inventory import load
@@ -27,6 +26,7 @@ from blackstart.reports.findings.store import (
 from blackstart.runtime.redaction import register_secret
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import notify as telling
+from blackstart.verify.automation.drill_run import print_overdue_findings
 from blackstart.verify.automation.message import (
     Notification,
     compose_drill_message,
@@ -257,11 +257,11 @@ def test_overdue_findings_are_printed_with_owner_and_due_date(
 ) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
-    print_overdue_findings(site, ["--drills", str(drills)])
+    print_overdue_findings(site, drills)
     line = "overdue: services [web], test_node_reboot[pve1]: anna, due 2026-01-31\n"
     assert capsys.readouterr() == (line, "")
     findings_file(drills, site.site).write_text("{")
-    print_overdue_findings(site, ["--drills", str(drills)])
+    print_overdue_findings(site, drills)
     assert capsys.readouterr().err.startswith("the findings could not be saved: ")
 
 

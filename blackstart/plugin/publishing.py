@@ -1,0 +1,198 @@
+"""Give a run of drills its log, Allure results, report, status page and notification."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from blackstart.loader.site_directory import find_project_results
+from blackstart.model.site.site_kind import SiteKind
+from blackstart.plugin.display import LOG, is_brief, will_run
+from blackstart.runtime.directories import (
+    ALLURE_RESULTS,
+    DRILL_LOG,
+    DRILLS,
+    SIMULATED_DRILLS,
+    TWIN_DRILLS,
+    SiteDirectories,
+    using_directories,
+)
+from blackstart.runtime.shipped import resolve_shipped
+
+if TYPE_CHECKING:
+    from blackstart.model.site.inventory import Inventory
+    from blackstart.verify.automation.drill_run import DrillRun
+
+PARENT_REPORTS = "--parent-reports"
+"""The option by which a parent process says that it publishes the run, from this directory."""
+DEFAULT_DRILLS = {
+    SiteKind.REAL: DRILLS,
+    SiteKind.SIMULATED: SIMULATED_DRILLS,
+    SiteKind.TWIN: TWIN_DRILLS,
+}
+
+
+def add_options(group: pytest.OptionGroup) -> None:
+    """Add the options that say where a run's results go."""
+    group.addoption(
+        "--drills",
+        metavar="DIR",
+        default=str(DRILLS),
+        help="the directory in which drills store their evidence (default: the site's %(default)s)",
+    )
+    group.addoption(
+        "--drill-log",
+        metavar="FILE",
+        help=f"write the full output of drills to this file (default: reports/{DRILL_LOG})",
+    )
+    group.addoption(
+        "--no-report",
+        action="store_true",
+        help="only store the drills; write no log, report or status page, and notify nobody",
+    )
+    group.addoption(PARENT_REPORTS, type=Path, help=argparse.SUPPRESS)
+
+
+class PublishingPlugin:
+    """A pytest plugin that prepares the files of a run of drills, and publishes it at the end.
+
+    ``options`` are those of the command line, which pytest has not yet parsed completely.
+    ``drills_option`` is the value of ``--drills``, or else its default for this site.
+    """
+
+    def __init__(self, options: argparse.Namespace, root: Path, inventory: Inventory) -> None:
+        self._options = options
+        self._root = root
+        self._inventory = inventory
+        self._kind = SiteKind.TWIN if options.twin else SiteKind.REAL
+        if options.simulated:
+            self._kind = SiteKind.SIMULATED
+        results = self._find_results()
+        default = DEFAULT_DRILLS[self._kind]
+        self.drills_option: str = options.drills
+        if options.drills == str(DRILLS):
+            self.drills_option = str(default if results == root else results / default)
+        self._drills = root / self.drills_option
+        self._reports: Path = options.parent_reports or (results / default).parent
+        self._run: DrillRun | None = None
+        self._earlier_journals: frozenset[Path] = frozenset()
+        self._has_drills = False
+        self._exit_code: int = pytest.ExitCode.INTERNAL_ERROR
+
+    @property
+    def drills_in_commands(self) -> str:
+        """The value of ``--drills`` with which a printed command finds this run's drills."""
+        is_default = self._drills == self._reports / DRILLS.name
+        is_implied = self._kind is not SiteKind.REAL or self._drills == DRILLS.absolute()
+        return str(DRILLS) if is_default and is_implied else str(self._drills)
+
+    def _find_results(self) -> Path:
+        """Return the directory whose ``reports/`` the ``blackstart`` commands use for this site."""
+        options = self._options
+        is_local = options.simulated or self._inventory.rack is not None
+        if is_local or options.parent_reports or options.findings:
+            return self._root
+        inventory_file = resolve_shipped(options.inventory)
+        return find_project_results(inventory_file, self._inventory.site, self._root)
+
+    @property
+    def _stores_drills(self) -> bool:
+        options = self._options
+        return not (options.plan or options.collectonly or options.setuponly or options.findings)
+
+    @property
+    def _is_publisher(self) -> bool:
+        is_left_out = self._options.no_report or self._options.parent_reports
+        return self._stores_drills and not is_left_out
+
+    def _begin_run(self) -> None:
+        from blackstart.verify.automation.drill_run import DrillRun
+        from blackstart.verify.automation.notify import list_journal_files
+
+        self._run = DrillRun(self._inventory, self._kind, self._drills, self._reports)
+        if self._options.unattended:
+            self._earlier_journals = list_journal_files(self._drills)
+
+    @contextmanager
+    def around_sandbox(self) -> Iterator[list[str]]:
+        """Publish what the sandbox of the twins does in the block; yield the options to give it."""
+        if self._is_publisher:
+            self._begin_run()
+        try:
+            yield [f"{PARENT_REPORTS}={self._reports}", f"--drills={self._drills}"]
+        finally:
+            self._publish()
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, object, object]:
+        """Begin the run, and prepare its log and Allure's results if a drill is about to run."""
+        config = session.config
+        drills = [item for item in session.items if item.get_closest_marker("drill")]
+        self._has_drills = bool(drills)
+        if self._options.drill_log:
+            config.stash[LOG] = config.invocation_params.dir / self._options.drill_log
+        # pytest-xdist's controller has no items.
+        is_controller = config.pluginmanager.has_plugin("dsession")
+        if self._is_publisher and (drills or is_controller) and not hasattr(config, "workerinput"):
+            self._begin_run()
+        will_drill = self._stores_drills and any(map(will_run, drills)) and not session.testsfailed
+        if will_drill and not self._options.no_report:
+            with suppress(
+                OSError
+            ):  # the drills may be stored elsewhere; the report names the error
+                self._prepare_files(config)
+        return (yield)
+
+    def _prepare_files(self, config: pytest.Config) -> None:
+        self._reports.mkdir(parents=True, exist_ok=True)
+        if LOG not in config.stash and is_brief(config):
+            (self._reports / DRILL_LOG).write_text("", "utf-8")
+            config.stash[LOG] = self._reports / DRILL_LOG
+        if self._kind is SiteKind.REAL:
+            from blackstart.plugin.allure_results import write_allure_results
+
+            write_allure_results(config, self._reports / ALLURE_RESULTS)
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_terminal_summary(self, config: pytest.Config) -> Generator[None]:
+        """Publish below pytest's failures, so that the report's path is easy to find."""
+        yield
+        config.get_terminal_writer().flush()
+        self._publish()
+
+    def pytest_sessionfinish(self, exitstatus: int) -> None:
+        """Note how the run ended."""
+        self._exit_code = exitstatus
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_unconfigure(self) -> None:
+        """Publish a run that has ended without a summary."""
+        self._publish()
+
+    def _publish(self) -> None:
+        run, self._run = self._run, None
+        if run is None:
+            return
+        is_real = self._kind is SiteKind.REAL
+        with using_directories(SiteDirectories(self._find_results())), suppress(KeyboardInterrupt):
+            if is_real and self._options.unattended and self._has_drills:
+                from blackstart.verify.automation.notify import notify_about_drills
+
+                earlier = self._earlier_journals
+                notify_about_drills(self._inventory, self._drills, earlier, self._exit_code)
+            run.publish(with_allure=self._can_run_allure())
+        sys.stdout.flush()
+
+    def _can_run_allure(self) -> bool:
+        """Return false after Ctrl-C, or if Allure would have to be installed from the rack."""
+        from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
+
+        if self._exit_code == pytest.ExitCode.INTERRUPTED:
+            return False
+        return self._inventory.rack is None or allure_cli_path(cache_directory()).exists()
