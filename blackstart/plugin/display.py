@@ -296,14 +296,14 @@ def drill_observers(
     files = (
         (EvidenceFileWriter(), AllureObserver()) if full else (EvidenceFileWriter(pictures=False),)
     )
+    logged = ProgressPrinter(clock, _line_appender(config.stash.get(LOG, Path(os.devnull))))
+    if config.getoption("plan"):
+        is_verbose = config.get_verbosity() > 0
+        plan = FaultPlanPrinter(write, writer.wait_until_written, display.reported, is_verbose)
+        return CompositeDrillObserver((*first, logged, plan))
     if not is_brief(config):
         summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)
         return CompositeDrillObserver((*first, ProgressPrinter(clock, write), *files, summary))
-    logged = ProgressPrinter(clock, _line_appender(config.stash.get(LOG, Path(os.devnull))))
-    if config.getoption("plan"):
-        return CompositeDrillObserver(
-            (logged, FaultPlanPrinter(write, writer.wait_until_written, display.reported))
-        )
     brief = BriefProgressPrinter(
         clock.monotonic,
         write,

@@ -104,7 +104,8 @@ class PublishingPlugin:
     @property
     def _stores_drills(self) -> bool:
         options = self._options
-        return not (options.plan or options.collectonly or options.setuponly or options.findings)
+        is_dry_run = options.collectonly or options.setuponly or options.setupplan
+        return not (is_dry_run or options.plan or options.findings)
 
     @property
     def _is_publisher(self) -> bool:

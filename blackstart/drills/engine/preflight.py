@@ -352,8 +352,9 @@ class DrillPreflight(DrillComponent):
                 if result.blocks_drill
                 else ProgressMessageKind.GUARD_PASSED
             )
+            text = f"{result.guard}: {result.display_text}"
             self.log.note(
-                ProgressMessage(f"{result.guard}: {result.display_text}", kind, guard=result.guard)
+                ProgressMessage(text, kind, guard=result.guard, routine=result.is_routine)
             )
             if result.blocks_drill:
                 yield f"{result.guard}: {result.refusal}"

@@ -168,6 +168,13 @@ def run_guards(
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
         waiver = waive.get(guard.name, free)
         given.append(
-            SafetyGuardResult(guard.name, refusal, waiver, approval.because, approval.is_unproven)
+            SafetyGuardResult(
+                guard.name,
+                refusal,
+                waiver,
+                approval.because,
+                approval.is_unproven,
+                approval.applies,
+            )
         )
     return tuple(given)

@@ -574,11 +574,16 @@ class BriefProgressPrinter(DrillObserver):
 
 @dataclass
 class FaultPlanPrinter(DrillObserver):
-    """A drill observer for ``--plan``: writes the fault, its impact, and each guard's answer."""
+    """A drill observer for ``--plan``: writes the fault, its impact, and the guards' results.
+
+    Unless it ``is_verbose``, it only counts the guards whose result is routine or was ``reported``.
+    """
 
     write: Callable[[str], None]
     finish: Callable[[], None] = lambda: None
     reported: set[str] = field(default_factory=set)
+    is_verbose: bool = False
+    _unlisted_guards: set[str] = field(default_factory=set)
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Write the faults that are planned."""
@@ -589,7 +594,7 @@ class FaultPlanPrinter(DrillObserver):
         """Write a detail of the plan; refusals and the forecast follow at the end."""
         note = ProgressMessage.of(text)
         if note.kind is ProgressMessageKind.GUARD_PASSED:
-            self.write(format_line("guard", text))
+            self._write_guard(note)
         elif note.kind is ProgressMessageKind.BLAST_RADIUS:
             self.write(format_line("impact", _describe_impact(note)))
         elif note.kind in (ProgressMessageKind.STRENGTH, ProgressMessageKind.UNTESTED):
@@ -601,8 +606,19 @@ class FaultPlanPrinter(DrillObserver):
         ):
             self.write(format_line("", text))
 
+    def _write_guard(self, note: ProgressMessage) -> None:
+        if self.is_verbose or not (note.data.get("routine") or note in self.reported):
+            self.write(format_line("guard", note))
+            self.reported.add(note)
+        else:
+            self._unlisted_guards.add(note.data["guard"])
+
     def drill_end(self, directory: Path) -> None:
         """Write the forecast, and each refusal that has not been reported yet."""
+        if self._unlisted_guards:
+            others = count(len(self._unlisted_guards), "more guard")
+            self.write(format_line("guard", f"{others} did not object; -v lists them"))
+            self._unlisted_guards.clear()
         try:
             summary = stored_summary(directory)
         except BlackstartError as error:

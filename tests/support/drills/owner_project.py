@@ -98,7 +98,7 @@ class OwnerProject:
         (self.directory / file).parent.mkdir(parents=True, exist_ok=True)
         (self.directory / file).write_text(HEADER + dedent(source))
 
-    def run(self, *arguments, cwd=".", with_allure=True, **environment):
+    def run(self, *arguments, cwd=".", with_allure=True, publish=False, **environment):
         # Directories are ordered by the second in their names.
         time.sleep(max(int(self._ended_at) + 1 - time.time(), 0))
         self._runs += 1
@@ -106,10 +106,13 @@ class OwnerProject:
         options = [f"--inventory={self.directory}/lab.yaml", f"--drills={self.drills}"]
         options += ["--arm=lab", f"--junitxml={junit}", "-pno:cacheprovider"]
         options += [f"--alluredir={self.results}", "--clean-alluredir"] if with_allure else []
+        options += [] if publish else ["--no-report"]
         environment |= {
             "RUN": str(self._runs),
             "BLACKSTART_STATE": f"{self.directory}/state",
             "CI": "",
+            "npm_config_offline": "true",
+            "XDG_CACHE_HOME": f"{self.directory}/cache",
         }
         ran = command_line.run(
             self.directory / cwd, "pytest", *options, *arguments, environment=environment

@@ -156,7 +156,15 @@ def test_scenarios(tmp_path, secrets, monkeypatch):
     project = OwnerProject(tmp_path)
     project.write(COMMON + SCENARIOS)
     logs = ("--log-file=reports/pytest.log", "--log-cli-level=INFO", "-ojunit_logging=all")
-    run = project.run("-rA", "--showlocals", "--capture=tee-sys", *logs)
+    run = project.run(
+        "-rA",
+        "--showlocals",
+        "--capture=tee-sys",
+        *logs,
+        "--alluredir=reports/allure",
+        with_allure=False,
+        publish=True,
+    )
     sent = []
     monkeypatch.setitem(sys.modules, "apprise", ModuleType("apprise"))  # its import takes seconds
     monkeypatch.setattr(notify, "_send_to_url", lambda _, *message: sent.append(str(message)))

@@ -21,7 +21,7 @@ DRILL = ("--arm=lab", "-ktest_reboot[a1]", "--refuse-blockers")
 )
 def test_plans_and_refused_drills_are_not_a_record(pytester, options, has_record):
     first_output = run(pytester, *DRILL, *options).stdout.str()
-    plan = run(pytester, *DRILL, "--plan")
+    plan = run(pytester, *DRILL, "--plan", "-v")
     Path("lab.yaml").write_text(inventory_text())
     listing = CliRunner().invoke(findings, ["list", "--inventory=lab.yaml", "--json=list.json"])
 
@@ -35,4 +35,4 @@ def test_plans_and_refused_drills_are_not_a_record(pytester, options, has_record
 def test_verify_without_findings_is_a_record(pytester):
     verified = run_of_verify([], datetime.now(UTC))
     save_findings(small_site(), pytester.path / "reports/drills", verified)
-    assert "blockers: passed" in run(pytester, *DRILL, "--plan").stdout.str()
+    assert "blockers: passed" in run(pytester, *DRILL, "--plan", "-v").stdout.str()

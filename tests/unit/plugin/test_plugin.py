@@ -215,7 +215,7 @@ def test_a_node_of_the_sites_own_name_consents_for_itself(pytester: pytest.Pytes
     document = json.loads(text)
     document["nodes"]["a2"]["may_break"] = {}
     result = run(pytester, "--arm", "a1", "--plan", "-k", "reboot", inventory=json.dumps(document))
-    result.stdout.fnmatch_lines(["*reboot a1?*"])
+    result.stdout.fnmatch_lines(["fault*reboot a1"])
     result.stdout.no_fnmatch_line("*has opted in*")
 
 
@@ -343,8 +343,9 @@ def test_scenarios_without_an_inventory_are_2(pytester: pytest.Pytester) -> None
 
 
 def test_a_plan_shows_guards_and_leaves_no_drill(pytester: pytest.Pytester) -> None:
-    result = run(pytester, "--arm", "lab", "--plan", "-k", "cut and a1")
+    result = run(pytester, "--arm", "lab", "--plan", "-v", "-k", "cut and a1")
     assert result.ret == 0
+    result.stdout.no_fnmatch_line("UNPROVEN*")
     result.stdout.fnmatch_lines(["*armed: passed*"])
     assert not list(pytester.path.glob("reports/drills/*"))
 

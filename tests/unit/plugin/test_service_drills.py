@@ -39,7 +39,7 @@ def run(pytester: pytest.Pytester, *words: str, **consents: dict[str, object]) -
         document["nodes"][host]["may_break"] = {"service-restart": {"until": "2099-12-31", **keys}}
     pytester.makefile(".yaml", lab=json.dumps(document))
     pytester.makepyfile(test_it=SCENARIO)
-    return inline_pytest.run(pytester, "--inventory", "lab.yaml", *words)
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "--no-report", *words)
 
 
 def collected(result: pytest.RunResult) -> list[str]:

@@ -50,7 +50,8 @@ class GuestIdsMatchGuard:
         return SafetyGuardApproval(
             f"every affected guest matches the inventory ({len(touched)} checked)"
             if touched
-            else "no guest is affected"
+            else "no guest is affected",
+            applies=bool(touched),
         )
 
     def _identity_mismatches(

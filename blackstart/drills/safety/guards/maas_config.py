@@ -29,7 +29,7 @@ class MaasConfigurationGuard:
             if site.inventory.ssh_of(host) and _restarts_maas(request, host)
         ]
         if not hosts or site.rejected_configs is None:
-            return SafetyGuardApproval("this fault restarts no real MAAS")
+            return SafetyGuardApproval("this fault restarts no real MAAS", applies=False)
         errors = [
             f"{message} ({unit} on {host})"
             for host in hosts

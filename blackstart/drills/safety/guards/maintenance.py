@@ -102,7 +102,7 @@ class UpsOnMainsGuard:
         """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
-            return SafetyGuardApproval("no UPS is declared")
+            return SafetyGuardApproval("no UPS is declared", applies=False)
         statuses = {
             label: request.site.circumstances.ups_status(*query)
             for label, query in ups_queries(inventory).items()

@@ -42,7 +42,7 @@ class NoOpenWritesGuard:
         """Refuse if the outage could corrupt an open file, or if that cannot be determined."""
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
-            return SafetyGuardApproval("the fault is not an outage of a NAS")
+            return SafetyGuardApproval("the fault is not an outage of a NAS", applies=False)
         inventory, outage = request.site.inventory, _outage_of(request, scope)
         required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
         hosts, query = list(required), None

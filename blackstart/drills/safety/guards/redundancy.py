@@ -37,7 +37,9 @@ class ClustersSurviveGuard:
             [*(ruling.text for ruling in rulings), *_left_to_other_guards(request), *gaps]
         )
         refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
-        return refusal or SafetyGuardApproval(texts or "no cluster loses a member")
+        return refusal or SafetyGuardApproval(
+            texts or "no cluster loses a member", applies=bool(texts)
+        )
 
 
 def _left_to_other_guards(request: SafetyGuardContext) -> list[str]:
