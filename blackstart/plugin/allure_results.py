@@ -27,7 +27,7 @@ def write_allure_results(config: pytest.Config, directory: Path) -> None:
     plugins: list[object] = [MaskingFileLogger(directory, clean=True)]
     if not users_directory:
         setattr(config.option, _OPTION, str(directory))
-        listener = AllureListener(config)  # type: ignore[no-untyped-call]
+        listener = AllureListener(config)
         config.pluginmanager.register(listener, "allure_listener")
         plugins.append(listener)
     for plugin in plugins:
