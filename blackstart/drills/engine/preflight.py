@@ -51,7 +51,7 @@ from blackstart.model.site.without_ssh import nodes_without_login
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.observe.probes.runner import ProbeRunner
-from blackstart.pace import paced
+from blackstart.pace import SLOWNESS, paced
 from blackstart.runtime.invocation import inventory_file
 
 
@@ -109,6 +109,9 @@ def begin_entry(
         "unwatched": not (options.watched or options.unattended),
         "inventory": inventory_file(),
     }
+    if SLOWNESS > 1:
+        is_rack = kind is SiteKind.REAL and inventory.rack is not None
+        optional |= {"slowness": SLOWNESS, "scaled_inventory": is_rack or kind is SiteKind.TWIN}
     parts = {"real": list(inventory.real), "stand_in": list(inventory.stand_ins)}
     if kind is not SiteKind.REAL:  # only real drills are part of the numbered chain
         parts = {"real": [], "stand_in": [STAND_INS[kind]]}

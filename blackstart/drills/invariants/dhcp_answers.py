@@ -67,7 +67,7 @@ class DhcpRecoveryInvariant(PerTargetInvariant[DhcpServer]):
         does = "offers, grants and renews leases" if server.lease else "offers addresses"
         return (
             f"the server {does}, and no undeclared server does; "
-            f"{describe_slowest_recovery(answered, server.budget)}"
+            f"{describe_slowest_recovery(answered)}"
         )
 
     def _check_test_lease(

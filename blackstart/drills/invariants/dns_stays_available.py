@@ -82,8 +82,7 @@ class DnsAvailabilityInvariant:
                 f"{cached[-1]}; make it a secondary for the zone, or give it a second forwarder"
             )
         good = (
-            f"{len(dns.names)} names resolved during the outage; "
-            f"{describe_slowest_recovery(seen, server.budget)}"
+            f"{len(dns.names)} names resolved during the outage; {describe_slowest_recovery(seen)}"
         )
         return findings.judgement(good)
 

@@ -46,7 +46,7 @@ class GuestsBootInvariant:
         has_migrated = bool(moved) or name in evidence.migrated_guests
         if seen and not (has_migrated or any(item.fell for item in seen)):
             self._check_probe_missed_reboot(findings, evidence, was_on or guest.node)
-        recovery = describe_slowest_recovery(seen, guest.budget)
+        recovery = describe_slowest_recovery(seen)
         return findings.judgement(f"the guest is running and has booted{moved}; {recovery}")
 
     def _check_state_before(

@@ -49,7 +49,7 @@ class HostsBootInvariant(PerTargetInvariant[Node]):
             if state is not None and state not in UP:
                 findings.failed(f"{name} has not finished booting: systemd reports {state}")
         seen = check_recovery_budget(findings, evidence, subject("node", name), node.boot_budget)
-        return describe_slowest_recovery(seen, node.boot_budget)
+        return describe_slowest_recovery(seen)
 
 
 def hosts_without_guests_boot() -> HostsBootInvariant:

@@ -42,7 +42,7 @@ class MaasRecoveryInvariant(PerTargetInvariant[float]):
             findings.failed(samples[-1].detail)
         maas = evidence.after.maas
         findings.after(maas.racks if maas else None, "the state of MAAS's controllers")
-        took = describe_slowest_recovery(recoveries, budget_s)
+        took = describe_slowest_recovery(recoveries)
         return f"the API answers, and the controllers run the same services; {took}"
 
 

@@ -49,7 +49,7 @@ class MountRecoveryInvariant(PerTargetInvariant[NfsMount]):
             findings.unproven(
                 f"{evidence.fault} should have interrupted this mount, but no probe failed"
             )
-        return f"{where}: {describe_slowest_recovery(seen, mount.budget)}"
+        return f"{where}: {describe_slowest_recovery(seen)}"
 
 
 def _mount_problems(

@@ -76,7 +76,7 @@ class DnsResolutionInvariant(PerTargetInvariant[NameServer]):
             self._check_ipv6_records(findings, evidence, name, query_name)
             for query_name in dns.names
         ]
-        took = describe_slowest_recovery(recovery, server.budget)
+        took = describe_slowest_recovery(recovery)
         of_maas = _check_maas_names(findings, evidence)
         parts = (f"{len(dns.names)} names resolve", of_maas, took, *warnings)
         return "; ".join(filter(None, parts))

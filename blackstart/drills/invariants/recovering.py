@@ -23,6 +23,8 @@ from blackstart.model.outages.samples import (
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.durations import format_duration
 
+UNTIMED = "no budget applies to a twin"
+
 
 @dataclass(frozen=True, slots=True)
 class ProbeRecoveryTime:
@@ -100,8 +102,8 @@ def check_recovery_budget(
         elif evidence.ran_on_twins:
             found = replace(found, timed=False)
         seen.append(found)
-        described = f"{_describe_recovery(found)}, {_describe_budget(found, budget_s)}"
-        findings.seen(f"{series.probe}: {described}")
+        limit = f"budget {format_duration(budget_s)}" if found.timed else UNTIMED
+        findings.seen(f"{series.probe}: {_describe_recovery(found)}, {limit}")
         if found.timed and found.upper_s is not None and found.lower_s > budget_s:
             is_delayed = reboot is not None and reboot.explains(found.lower_s, budget_s)
             findings.late(
@@ -162,15 +164,11 @@ def _describe_recovery(found: ProbeRecoveryTime) -> str:
     return f"recovered after {format_duration(found.lower_s)} to {format_duration(found.upper_s)}"
 
 
-def _describe_budget(found: ProbeRecoveryTime | None, budget_s: float) -> str:
-    if found is not None and not found.timed:
-        return "no budget applies to a twin"
-    return f"budget {format_duration(budget_s)}"
-
-
-def describe_slowest_recovery(recoveries: tuple[ProbeRecoveryTime, ...], budget_s: float) -> str:
-    """Describe the slowest recovery and the budget, for the reason of a passing judgement."""
+def describe_slowest_recovery(recoveries: tuple[ProbeRecoveryTime, ...]) -> str:
+    """Describe the slowest recovery, for the reason of a passing judgement."""
     ended = [item for item in recoveries if item.upper_s is not None]
     slowest = max(ended, key=lambda item: item.upper_s or 0.0, default=None)
-    took = "recovery not measured" if slowest is None else _describe_recovery(slowest)
-    return f"{took}, {_describe_budget(slowest, budget_s)}"
+    if slowest is None:
+        return "recovery not measured"
+    took = _describe_recovery(slowest)
+    return took if slowest.timed else f"{took}, {UNTIMED}"

@@ -112,8 +112,10 @@ def judge_row(
     if declared:
         verdict = worst(item.verdict for item in declared)
         return (*declared, *(item for item in results if worst((verdict, item.verdict)) != verdict))
+    absences = (judgement(host, *_judge_absence(question, hosts[host].before)) for host in names)
     return tuple(results) or tuple(
-        judgement(host, *_judge_absence(question, hosts[host].before)) for host in names
+        absence.model_copy(update={"not_applicable": absence.verdict is Verdict.PASS})
+        for absence in absences
     )
 
 

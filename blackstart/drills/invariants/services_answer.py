@@ -32,7 +32,7 @@ class ServiceRecoveryInvariant(PerTargetInvariant[float]):
     ) -> str:
         """Check the service's probes against its budget."""
         seen = check_recovery_budget(findings, evidence, subject("service", name), budget_s)
-        return describe_slowest_recovery(seen, budget_s)
+        return describe_slowest_recovery(seen)
 
 
 def services_answer() -> ServiceRecoveryInvariant:

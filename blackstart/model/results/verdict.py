@@ -18,7 +18,7 @@ from blackstart.model.results.fixes import append_fix
 DRILL_FORMAT = 3
 """The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,
 and the verdict is that of the ``drill.fault`` block, not of its test. Format 3 added the times of
-a reboot, and marks late recoveries; format 2 is read with the defaults of those fields."""
+a reboot and the factor of scaled budgets, and marks late recoveries and what is not applicable."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 
@@ -56,6 +56,7 @@ class Judgement(RecordWithFix):
         path: The failed item, as ``tolerate:`` names it.
         cause: The reason without the fix.
         is_late: Whether the target came back, and failed only its budget.
+        not_applicable: Whether the target was seen to have nothing to judge; the verdict is a pass.
         caused_by: The name of another judgement of the drill that reports the cause.
     """
 
@@ -69,6 +70,7 @@ class Judgement(RecordWithFix):
     fix: str = Field(default="", exclude_if=not_)
     is_late: bool = Field(default=False, exclude_if=not_)
     caused_by: str = Field(default="", exclude_if=not_)
+    not_applicable: bool = Field(default=False, exclude_if=not_)
     measured_s: float | None = Field(default=None, exclude=True)
     """A time that forecasts use. A journal has it in a ``MEASURED`` step."""
 

@@ -55,6 +55,7 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
         what, limit = describe_recovered(summary), format_duration(budget.seconds)
         said = f"{what} recovered in {format_duration(took_s)}, {relation} the {limit} "
         said += budget.key or "budget"
+        said += f" ({budget.scaling})" if budget.scaling else ""
         if last := describe_last(summary, took_s):
             said += f"; the last was {last}"
     elif not summary.complete:

@@ -1,4 +1,4 @@
-"""Derive the fields of a failure from the sentences in a drill of format 1."""
+"""Derive the fields of a judgement from the sentences in a drill of an earlier format."""
 
 from __future__ import annotations
 
@@ -9,13 +9,19 @@ from blackstart.model.results.finding import path_in_evidence
 from blackstart.model.results.host_comparison import HostStateDiff, service_path
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Judgement
+from blackstart.model.results.verdict import Judgement, Verdict
 
 
 def migrate_judgement(judgement: Judgement) -> Judgement:
     """Return a judgement with its path, cause and fix, and without a withdrawn command."""
     fields = migrate_fixes(judgement.model_dump(mode="json"), "invariants")
     return Judgement.model_validate({"path": _path(judgement), **fields})
+
+
+def mark_not_applicable(judgement: Judgement) -> Judgement:
+    """Return a judgement of format 1 or 2 with its field ``not_applicable``."""
+    is_marked = judgement.verdict is Verdict.PASS and judgement.reason.startswith("not applicable:")
+    return judgement.model_copy(update={"not_applicable": True}) if is_marked else judgement
 
 
 def migrate_comparison(host: HostStateDiff) -> HostStateDiff:

@@ -311,8 +311,7 @@ def _add_recovery_time(body: Element, details: DrillDetails) -> None:
     shown.text = format_duration(took_s)
     shown.tail = f", {'TOO LATE: ' if late else ''}budget {format_duration(budget_s)}"
     bar(body, took_s / budget_s, f"{took_s / budget_s:.0%} of the objective")
-    source = f" The budget is the {details.budget.key}." if details.budget.key else ""
-    paragraph(body, f"Times since {details.origin}.{source}", "faint")
+    paragraph(body, f"Times since {details.origin}. {details.budget.explain()}".strip(), "faint")
     if last := describe_last(details.summary, took_s):
         paragraph(body, f"The last was {last}.", "faint")
     if details.hold_note:

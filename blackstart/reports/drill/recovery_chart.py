@@ -102,7 +102,9 @@ def _format_recovery_label(recovery: DurationBounds | None, guest: GuestRecovery
         return guest.note
     if recovery.upper_s is None:
         return f"> {format_duration(recovery.lower_s)} of {budget}: not recovered"
-    mark = {True: "✓", False: "✗", None: "?"}[guest.within]
+    if guest.within:
+        return f"✓ ≤ {format_duration(recovery.upper_s)}"
+    mark = "?" if guest.within is None else "✗"
     return f"{mark} ≤ {format_duration(recovery.upper_s)} of {budget}"
 
 
@@ -121,7 +123,7 @@ def _draw_title_and_legend(figure: Figure, summary: DrillSummary, height_in: flo
             Patch(color=style.GOOD, label="within budget"),
             Patch(color=style.DOWN, label="over budget, or unproven"),
             Patch(facecolor="white", edgecolor=style.INK, hatch="////", label="between samples"),
-            Line2D([], [], color=style.INK, linewidth=2, label="budget"),
+            Line2D([], [], color=style.INK, linewidth=2, label="the guest's budget"),
         ],
         loc="lower center",
         ncols=4,

@@ -10,7 +10,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.summary import DrillSummary
 
 TITLE = "Outage of each service"
-COLUMNS = ("host", "service", "recovered after", "outage", "budget", "evidence")
+COLUMNS = ("host", "service", "recovered after", "outage", "evidence")
 
 
 class ServiceOutageWithHost(NamedTuple):
@@ -63,19 +63,22 @@ def table_rows(summary: DrillSummary) -> list[tuple[str, ...]]:
         (
             service.host.host,
             service.outage.service,
-            service.describe_return(),
+            service.describe_return() + (_describe_excess(service) if service.is_late else ""),
             service.outage.describe_length(),
-            format_duration(service.host.budget_s) + (", exceeded" if service.is_late else ""),
             _describe_evidence(service),
         )
         for service in slowest_first(summary)
     ]
     untimed = [
-        (host.host, name, "unknown", "unknown", format_duration(host.budget_s), "no start time")
+        (host.host, name, "unknown", "unknown", "no start time")
         for host in summary.services
         for name in host.untimed
     ]
     return [*timed, *untimed]
+
+
+def _describe_excess(service: ServiceOutageWithHost) -> str:
+    return f", over its host's budget of {format_duration(service.host.budget_s)}"
 
 
 def _describe_evidence(service: ServiceOutageWithHost) -> str:

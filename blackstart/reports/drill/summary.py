@@ -48,7 +48,7 @@ from blackstart.model.results.monitor_results import AlertingResult, MonitoringC
 from blackstart.model.results.multi_drill import MultiDrillResult
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -57,7 +57,11 @@ from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
-from blackstart.reports.drill.migration import migrate_comparison, migrate_judgement
+from blackstart.reports.drill.migration import (
+    mark_not_applicable,
+    migrate_comparison,
+    migrate_judgement,
+)
 from blackstart.reports.drill.recovery_times import (
     FaultHoldDuration,
     GuestRecovery,
@@ -151,6 +155,8 @@ class DrillSummary(SummaryRecord):
         workloads: The lost writes and failed requests of each workload and canary.
         reboot: How long a rebooted node took to shut down and to boot.
         dhcp: The lease time, the renewals and the warnings of each declared DHCP server.
+        slowness: The factor by which the scenario's budget was scaled.
+        scaled_inventory: Whether the inventory's limits were scaled by that factor too.
     """
 
     id: str
@@ -203,6 +209,8 @@ class DrillSummary(SummaryRecord):
     workloads: tuple[WorkloadResult, ...] = Field(default=(), exclude_if=not_)
     dhcp: tuple[DhcpServerResult, ...] = Field(default=(), exclude_if=not_)
     reboot: RebootTimes | None = Field(default=None, exclude_if=not_)
+    slowness: float = Field(default=1.0, exclude_if=lambda factor: factor == 1)
+    scaled_inventory: bool = Field(default=False, exclude_if=not_)
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
 
     @model_serializer(mode="wrap")
@@ -293,6 +301,9 @@ def summary_of(recorded: RecordedDrill) -> DrillSummary:
 
 
 def _migrated(summary: DrillSummary) -> DrillSummary:
+    if summary.format < DRILL_FORMAT:
+        invariants = tuple(map(mark_not_applicable, summary.invariants))
+        summary = summary.model_copy(update={"invariants": invariants})
     if summary.format > 1:
         return summary
     update = {
@@ -354,6 +365,8 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         began_at=begin.at,
         duration_s=round(last.at - begin.at, 3),
         budget_s=begin.data["budget_s"],
+        slowness=begin.data.get("slowness", 1.0),
+        scaled_inventory=begin.data.get("scaled_inventory", False),
         complete=recorded.end_entry is not None,
         plan_only=_is_plan_only(recorded),
         refused=_refusal_reasons(recorded),
@@ -472,7 +485,7 @@ def _explain_verdict(recorded: RecordedDrill) -> str:
         return f"only planned, {unchanged}"
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
-        return f"all {len(wrong)} results passed"
+        return f"all {sum(not result.not_applicable for result in wrong)} results passed"
     wrong = [item for item in wrong if not is_symptom(item)] or wrong
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
     causes = (f"{item.name} [{item.target}]: {item.problem}{more}" for item in wrong)

@@ -175,7 +175,7 @@ def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
     if took_s is not None:
         when = f"{format_duration(took_s)} after" if took_s else "when"
         budget = applied_budget(summary, recorded.subjects, took_s)
-        return f"everything was back {when} {origin} (budget {format_duration(budget.seconds)})"
+        return f"everything was back {when} {origin} ({budget.brief})"
     has_outage = any(probe.outage is not None or probe.distrusted for probe in summary.probes)
     if has_outage or any(host.services or host.untimed for host in summary.services):
         return f"all invariants passed; times since {origin}"
@@ -183,7 +183,7 @@ def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
 
 
 def _describe_outcome(summary: DrillSummary) -> str:
-    total = count(len(summary.invariants), "invariant")
+    total = count(sum(not result.not_applicable for result in summary.invariants), "invariant")
     if summary.verdict is Verdict.PASS:
         return f"{total} passed"
     if summary.refused:
@@ -306,7 +306,8 @@ def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
 def _passed_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield a line with the invariants that passed for all of their targets, if there are any."""
     wrong = {item.name for item in summary.invariants if item.verdict is not Verdict.PASS}
-    counts = Counter(item.name for item in summary.invariants if item.name not in wrong)
+    applicable = (result for result in summary.invariants if not result.not_applicable)
+    counts = Counter(result.name for result in applicable if result.name not in wrong)
     if counts:
         yield LabelledOutputLine(
             "passed", ", ".join(f"{name} ({number})" for name, number in counts.items())

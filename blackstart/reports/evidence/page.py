@@ -57,9 +57,9 @@ def page(
     table(
         body,
         "Recovery against its objective (RTO)",
-        ("guest", "recovered after", "objective", "result"),
+        ("guest", "recovered after", "result"),
         [
-            (item.guest, _format_recovery_time(item), format_duration(item.budget_s), item.note)
+            (item.guest, _format_recovery_time(item), _describe_guest_result(item))
             for item in summary.guests
             if not summary.twin
         ],
@@ -79,7 +79,15 @@ def page(
         body,
         "Results",
         ("", "invariant", "target", "evidence"),
-        [(item.verdict.value, item.name, item.target, item.reason) for item in summary.invariants],
+        [
+            (
+                "n/a" if result.not_applicable else result.verdict.value,
+                result.name,
+                result.target,
+                result.reason,
+            )
+            for result in summary.invariants
+        ],
     )
     add_annotations(body, recorded.directory)
     for heading, file in service_logs(recorded.directory).items():
@@ -180,8 +188,15 @@ def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -
     if not summary.twin:
         covered = "the probes and the compared services" if summary.services else "only the probes"
         yield "recovery time covers", covered
-    limit = "timeout" if summary.twin else "objective of the scenario"
-    yield limit, f"everything recovered and stable within {format_duration(summary.budget_s)}"
+    else:
+        yield "timeout", f"recovered and stable within {format_duration(summary.budget_s)}"
+
+
+def _describe_guest_result(guest: GuestRecovery) -> str:
+    """Return a guest's result, with its own budget only if it may have missed that."""
+    if guest.within or guest.recovery_s is None:
+        return guest.note
+    return f"{guest.note}; its budget is {format_duration(guest.budget_s)}"
 
 
 def _format_recovery_time(item: GuestRecovery) -> str:

@@ -126,7 +126,7 @@ def test_recovery_chart_shows_the_measured_and_the_allowed_recovery_time(tmp_pat
     assert 2 in bad
     budgets = [line.get_xdata()[0] for line in figure.axes[0].lines]
     assert budgets == [180.0] * 7
-    assert "✓ ≤ 58s of 3m00s" in texts(figure)
+    assert "✓ ≤ 58s" in texts(figure)
     assert "> 94s of 3m00s: not recovered" in texts(figure)
 
 

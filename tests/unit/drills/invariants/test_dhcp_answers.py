@@ -48,8 +48,7 @@ def test_dhcp_check_passes_when_the_server_makes_offers_again_before_the_recover
     judged = maas(drill())
     assert judged.verdict is PASS
     assert judged.reason == (
-        "the server offers addresses, and no undeclared server does; recovered after 30s to 31s, "
-        "budget 60s"
+        "the server offers addresses, and no undeclared server does; recovered after 30s to 31s"
     )
 
 
@@ -138,7 +137,7 @@ LEASES = {
         leased(WELL, WELL),
         PASS,
         "the server offers, grants and renews leases, and no undeclared server does; "
-        "recovered after 30s to 31s, budget 60s",
+        "recovered after 30s to 31s",
     ),
     "no longer given": (
         leased(WELL, ILL),

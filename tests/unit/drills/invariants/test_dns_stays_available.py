@@ -22,7 +22,7 @@ def judged(item: DrillEvidence) -> Judgement:
 def test_dns_failover_check_passes_when_the_second_server_answers_throughout_the_outage() -> None:
     found = judged(evidence())
     assert (found.target, found.verdict) == ("two", Verdict.PASS)
-    assert "3 names resolved during the outage; no probe failed, budget 5.0s" in found.reason
+    assert "3 names resolved during the outage; no probe failed" in found.reason
 
 
 @pytest.mark.parametrize(

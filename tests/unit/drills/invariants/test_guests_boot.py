@@ -36,15 +36,13 @@ def box(evidence: DrillEvidence) -> tuple[Verdict, str]:
 def test_guest_boot_check_passes_when_the_guest_is_up_before_the_recovery_deadline() -> None:
     verdict, reason = box(good())
     assert verdict is PASS
-    assert reason == "the guest is running and has booted; recovered after 30s to 31s, budget 60s"
+    assert reason == "the guest is running and has booted; recovered after 30s to 31s"
 
 
 def test_guest_boot_check_gives_a_verdict_for_all_guests_except_those_declared_off() -> None:
     judged = {item.target: item for item in guests_boot().judge(good())}
     assert set(judged) == {"box", "far"}
-    assert (
-        judged["far"].reason == "the guest is running and has booted; no probe failed, budget 60s"
-    )
+    assert judged["far"].reason == "the guest is running and has booted; no probe failed"
 
 
 def test_guest_boot_check_is_unproven_for_a_node_without_guests() -> None:

@@ -19,7 +19,7 @@ def only(evidence: DrillEvidence) -> Judgement:
 def test_host_recovery_check_passes_when_the_host_is_back_before_the_boot_timeout() -> None:
     judged = only(drill(101.0, 135.0))
     assert (judged.target, judged.verdict) == ("a1", Verdict.PASS)
-    assert judged.reason == "recovered after 34s to 35s, budget 60s"
+    assert judged.reason == "recovered after 34s to 35s"
 
 
 @pytest.mark.parametrize("name", BROKEN)

@@ -32,7 +32,7 @@ def media(evidence: DrillEvidence) -> Judgement:
 def test_mount_check_passes_when_the_mount_responds_again_before_the_recovery_timeout() -> None:
     judged = media(good())
     assert (judged.name, judged.target, judged.verdict) == ("mounts-answer", "media", Verdict.PASS)
-    assert judged.reason == "/mnt/media on box: recovered after 34s to 35s, budget 60s"
+    assert judged.reason == "/mnt/media on box: recovered after 34s to 35s"
 
 
 @pytest.mark.parametrize("server", ["192.0.2.20", "nas", "store.lab.test", "store"])

@@ -21,7 +21,7 @@ def ns(evidence: DrillEvidence) -> Judgement:
 def test_dns_check_passes_when_all_declared_names_resolve() -> None:
     judged = ns(good())
     assert (judged.name, judged.target, judged.verdict) == ("names-resolve", "ns", Verdict.PASS)
-    assert judged.reason == "3 names resolve; no probe failed, budget 60s"
+    assert judged.reason == "3 names resolve; no probe failed"
 
 
 def test_dns_check_passes_when_addresses_are_returned_in_another_order() -> None:

@@ -58,7 +58,7 @@ def test_recovery_time_is_bounded_by_the_last_failed_probe_and_the_start_of_stab
 def judged(*probes, budget_s=30, **changes):
     findings, subject = TargetFindingCollector("a", "b"), probes[0].subject
     seen = check_recovery_budget(findings, good(probe_series=probes, **changes), subject, budget_s)
-    return findings.judgement(describe_slowest_recovery(seen, budget_s))
+    return findings.judgement(describe_slowest_recovery(seen))
 
 
 def box(until):
@@ -72,8 +72,8 @@ SILENT = series("guest/box", ended=190.0)
 @pytest.mark.parametrize(
     ("probe", "changes", "verdict", "reason"),
     [
-        (series("guest/box"), {}, "pass", "no probe failed, budget 30s"),
-        (box(130), {}, "pass", "recovered after 29s to 30s, budget 30s"),
+        (series("guest/box"), {}, "pass", "no probe failed"),
+        (box(130), {}, "pass", "recovered after 29s to 30s"),
         (box(131), {}, "unproven", "recovered after 30s to 31s...of 30s"),
         (box(132), {}, "fail", "late, 31s after the fault; its budget is 30s"),
         (box(140), {"fault_duration_s": 10}, "pass", "29s to 30s..."),
@@ -202,4 +202,4 @@ def test_recovery_within_a_second_is_reported_rather_than_a_probe_that_never_fai
         ProbeRecoveryTime(0, 0, 10, fell=False),
         ProbeRecoveryTime(0.2, 0.4, 10, fell=True),
     )
-    assert describe_slowest_recovery(recoveries, 30) == Ending("0.2s to 0.4s...")
+    assert describe_slowest_recovery(recoveries) == "recovered after 0.2s to 0.4s"

@@ -104,6 +104,9 @@ def test_declared_targets_that_pass_get_no_second_result():
 
 def test_row_that_the_host_lacks_is_not_applicable():
     assert verdicts(empty_host(), empty_host()) == PASSED
+    judgements, _ = judge(empty_host(), empty_host())
+    absent = {judgement.name for judgement in judgements if judgement.not_applicable}
+    assert absent == {"guests-boot", "names-resolve", "containers-run"}
 
 
 def test_what_was_not_observed_is_unproven():

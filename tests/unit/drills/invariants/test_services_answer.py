@@ -23,7 +23,7 @@ def test_service_check_passes_when_the_service_recovers_within_the_recovery_time
 ):
     judged = shop(good())
     assert (judged.name, judged.target, judged.verdict) == ("services-answer", "shop", Verdict.PASS)
-    assert judged.reason == "recovered after 34s to 35s, budget 60s"
+    assert judged.reason == "recovered after 34s to 35s"
 
 
 @pytest.mark.parametrize("name", BROKEN)
