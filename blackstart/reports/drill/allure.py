@@ -39,6 +39,7 @@ from blackstart.reports.drill.allure_results import (
 from blackstart.reports.drill.contents import ReportContents, load_report_contents
 from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
 from blackstart.reports.drill.overview import MARK, AllureLinks
+from blackstart.reports.drill.separate_reports import describe_separate_reports
 from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
@@ -179,6 +180,8 @@ def render(  # noqa: PLR0913 - a keyword each
     drills, out = drills or home / "drills", (out or home / "html").resolve()
     found = load_report_contents(results, drills, read_status=read_status)
     if not found.all_drills and not found.results:
+        if separate := describe_separate_reports(results.parent):
+            raise ReportGenerationError("\n".join([f"no real drills in {drills}", *separate]))
         raise ReportGenerationError(
             f"nothing to show: no results in {results}, no drills in {drills}"
         )
