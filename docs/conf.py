@@ -22,6 +22,7 @@ include_patterns = [
     "CONTRIBUTING.md",
     "benchmarks/README.md",
     "reports/README.md",
+    "scenarios/README.md",
 ]
 exclude_patterns = [".*", "blackstart", "build", "tests"]  # large directories without pages
 myst_heading_anchors = 6

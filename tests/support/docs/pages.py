@@ -8,5 +8,6 @@ PAGES = [
     *sorted(ROOT.glob("*.md")),
     ROOT / "benchmarks/README.md",
     ROOT / "reports/README.md",
+    ROOT / "scenarios/README.md",
     *sorted(ROOT.glob("docs/**/*.md")),
 ]
