@@ -38,10 +38,10 @@ REPORTS = Path("reports")
 def init(folder: Path) -> None:
     """Create a starter project with an example of each extension.
 
-    Writes an inventory, a scenario, a check and a custom fault into FOLDER, with the configuration
-    for pytest, tox and git (docs/how-to/ci.md). The inventory describes the rack, the built-in
-    practice cluster, so you can try the examples without real machines. It becomes the default site
-    of FOLDER, unless FOLDER has one. No existing file is changed.
+    Writes an inventory, two scenarios, a check and a custom fault into FOLDER, with the
+    configuration for pytest, tox and git (docs/how-to/ci.md). The inventory describes an example
+    site for --simulated, which needs no machines and no root. It becomes the default site of
+    FOLDER, unless FOLDER has one. No existing file is changed.
     """
     files = _starter_files()
     existing = [path for path in files if os.path.lexists(folder / path)]
@@ -57,8 +57,6 @@ def init(folder: Path) -> None:
     is_default = not os.path.lexists(folder / SITE_SETTING)
     if is_default:
         save_default_site(SITE, folder)
-    there = "" if folder == Path() else f"cd {shlex.quote(str(folder))} && "
-    pytest = program_command("pytest")
     lines = [("written", ", ".join(sorted(map(str, files))))]
     if existing:
         lines.append(("kept", ", ".join(map(str, existing))))
@@ -72,17 +70,21 @@ def init(folder: Path) -> None:
                 "of blackstart",
             )
         )
-    lines += [
-        (
-            "next",
-            f"{there}{blackstart_command('rack up')}  # start the practice cluster (takes minutes)",
-        ),
-        ("", f"{pytest} --plan  # show what your scenarios would do"),
-        ("", f"{pytest} --arm rack  # run your scenarios on the practice cluster"),
-        ("", f"{pytest} checks  # run the checks"),
-        ("", f"{blackstart_command('discover --help')}  # describe your own site"),
-    ]
+    lines += _next_steps(folder)
     print_lines(EscapingConsole(highlight=False), ((label, text, "bold") for label, text in lines))
+
+
+def _next_steps(folder: Path) -> list[tuple[str, str]]:
+    """Return the labelled commands to try first. None contacts the example's addresses."""
+    change_directory = "" if folder == Path() else f"cd {shlex.quote(str(folder))} && "
+    simulate = f"{change_directory}{program_command('pytest')} --simulated"
+    report = blackstart_command("report --results reports/simulated/results --open-hint")
+    discover = blackstart_command("discover --help")
+    return [
+        ("next", f"{simulate}  # run the scenarios on a model of the example site"),
+        ("", f"{report}  # write the Allure report"),
+        ("", f"{discover}  # describe your own site, to replace {SITE}"),
+    ]
 
 
 def _starter_files() -> dict[Path, str]:

@@ -7,12 +7,15 @@ from __future__ import annotations
 import os
 import subprocess
 import time
+from datetime import date
 from pathlib import Path
 
 import pytest
+from ruamel.yaml import YAML
 
 from blackstart.drills.safety.journal import journals, read
 from tests.support.common import wheel
+from tests.support.paths import ROOT
 from tests.support.rack.command import eventually
 
 STEP_S = 900.0
@@ -27,11 +30,15 @@ def commands(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def folder(commands: Path, tmp_path: Path) -> Path:
-    """What ``init`` writes."""
+    """Return a project from ``init``, with the rack's inventory in place of the example."""
     mine = tmp_path / "mine"
     mine.mkdir()
     done = run(mine, commands / "blackstart", "init")
     assert done.returncode == 0, done.stderr
+    yaml = YAML(pure=True)
+    inventory = yaml.load(ROOT / "inventory/rack.yaml")
+    inventory["guests"]["app1"]["may_break"]["hidden-page"] = {"until": date(2099, 12, 31)}
+    yaml.dump(inventory, mine / "inventory/site.yaml")
     return mine
 
 
@@ -62,7 +69,7 @@ def test_starter_project_drill_passes_after_a_killed_run_is_cleaned_up_by_the_re
 ) -> None:
     # -P: as the command `pytest`, which does not look for modules in the current directory.
     by_pytest = (commands / "python", "-P", "-m", "pytest")
-    planned = run(folder, *by_pytest, "--plan")
+    planned = run(folder, *by_pytest, SCENARIO, "--plan")
     assert planned.returncode == 0, planned.stdout + planned.stderr
     assert "hidden-page" in planned.stdout
     checked = run(folder, *by_pytest, "checks")

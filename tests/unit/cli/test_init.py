@@ -1,4 +1,4 @@
-"""``blackstart init``: a folder that plans at once, and never writes over anything."""
+"""``blackstart init``: writes a project's files, and overwrites nothing."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from ruamel.yaml import YAML
 
 from blackstart.cli import init as cli_init
 from blackstart.cli.init import init
-from blackstart.practice.rack import enter
-from tests import preloaded
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
@@ -22,33 +20,6 @@ from tests.support.paths import ROOT
 
 def write(folder: Path) -> int:
     return CliRunner().invoke(init, [str(folder)]).exit_code
-
-
-def test_folder_created_by_init_prints_its_drill_plan_without_a_running_test_lab(
-    tmp_path: Path,
-) -> None:
-    if enter.rack_home() is not None:
-        pytest.skip("a rack is up, and would be asked")
-    assert write(tmp_path) == 0
-    done = subprocess.run(
-        [preloaded.executable(), "-m", "pytest", "--plan", "-p", "no:cacheprovider"],
-        cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        timeout=inline_pytest.BOUND_S,
-        check=False,
-    )
-    assert done.returncode == 3, done.stdout + done.stderr  # no guard was asked
-    assert "blackstart rack up" in done.stdout
-    assert "test_hidden_page[app1]: hidden-page on app1 (consent until 2099-12-31)" in done.stdout
-    assert not (tmp_path / "reports/drills").exists()
-
-
-def test_init_prints_the_command_that_starts_the_test_lab_as_the_next_step(tmp_path: Path) -> None:
-    """sudo looks for commands in the system's folders alone; ``rack up`` calls it by itself."""
-    said = CliRunner().invoke(init, [str(tmp_path / "lab")]).output
-    assert "&& blackstart rack up" in said
 
 
 def test_init_never_overwrites_existing_files(tmp_path: Path) -> None:
@@ -76,17 +47,6 @@ def test_git_tracks_the_project_but_not_its_record(tmp_path, has_gitignore):
     tracked = subprocess.check_output(["sh", "-c", script], cwd=tmp_path, text=True).split()
     assert {".blackstart-inventory", ".gitignore", "tox.ini", "inventory/site.yaml"} <= {*tracked}
     assert not [path for path in tracked if path.startswith("reports")]
-
-
-def test_example_inventory_agrees_with_that_of_the_rack():
-    example, rack = (
-        YAML(typ="safe", pure=True).load(file)
-        for file in (cli_init.STARTER / cli_init.SITE, ROOT / "inventory/rack.yaml")
-    )
-    for section in ("nodes", "guests", "services", "backups"):
-        for name, entry in example[section].items():
-            entry.pop("may_break", None)
-            assert entry.items() <= rack[section][name].items()
 
 
 def test_example_check_written_by_init_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:

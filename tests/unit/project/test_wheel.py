@@ -73,7 +73,7 @@ def run(where: Path, *words: str | Path) -> subprocess.CompletedProcess[str]:
     [
         (("--plan",), "hidden-page box"),
         (("checks", "--shipped=none"), "2 passed"),
-        (("--arm", "lab"), "1 passed"),
+        (("scenarios/test_hidden_page.py", "--arm", "lab"), "1 passed"),
     ],
     ids=["plan", "checks", "drill"],
 )
