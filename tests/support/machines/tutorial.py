@@ -112,7 +112,7 @@ def _provide_dependencies(home: Path) -> list[str]:
         if entry.name.partition("-")[0] not in {"pip", "blackstart"}:
             (packages / "dependencies" / entry.name).symlink_to(entry)
     (home / ".cache/blackstart").mkdir(parents=True)
-    allure = list(cache().parents[1].glob("allure-*"))
+    allure = [path for path in cache().parents[1].glob("allure-*") if path.is_dir()]
     for version in allure:
         (home / ".cache/blackstart" / version.name).symlink_to(version)
     return [sys.base_prefix, sys.prefix, *map(str, allure)]
