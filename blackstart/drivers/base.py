@@ -18,6 +18,7 @@ from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
+from blackstart.runtime.failures import describe_failure
 
 if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
     from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
@@ -95,6 +96,10 @@ class CommandResult:
     def ok(self) -> bool:
         """Return whether the command exited with status 0."""
         return self.exit_code == 0
+
+    def describe_failure(self) -> str:
+        """Describe the exit code and the error output, or its absence, for an error message."""
+        return describe_failure(self.exit_code, self.stderr)
 
 
 class RunningProgram(Protocol):

@@ -57,7 +57,7 @@ class FileRestoreFault(HostFault):
         result = site.runner.run(self.target, df_command(into), timeout_s=LOOK_TIMEOUT_S)
         figures = [int(word) for word in result.stdout.split() if word.isdecimal()]
         if not result.ok or len(figures) != 2:
-            raise Rejected(f"{self.target}: df {into} failed: {result.stderr.strip()}")
+            raise Rejected(f"{self.target}: df {into} failed: {result.describe_failure()}")
         used, free = figures
         if used >= self.share * (used + free):
             raise Rejected(

@@ -285,7 +285,8 @@ class TwinBootWatcher:
         else:
             if result.stdout.split()[-1:] == ["0"]:
                 return True
-            self._refusal = LoginRefused(f"no root shell: {result.stderr.strip() or result.stdout}")
+            output = result.stderr.strip() or result.stdout or result.describe_failure()
+            self._refusal = LoginRefused(f"no root shell: {output}")
         if isinstance(self._refusal, LoginRefused):
             time.sleep(REFUSED_PAUSE_S)  # sshd penalises an address that fails more often
         self._runner.close()

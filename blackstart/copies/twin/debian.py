@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.pace import paced
+from blackstart.runtime.failures import describe_failure
 
 SUITE = "trixie"
 FETCH_TIMEOUT_S = paced(900.0)
@@ -81,7 +82,8 @@ def _extract(directory: Path, packages: Sequence[str], architecture: str) -> Non
     )
     if done.returncode:
         errors = [line for line in done.stderr.splitlines() if line.startswith("E: ")]
-        raise OSError(f"mmdebstrap: {errors[0] if errors else done.stderr[-200:]}")
+        reason = errors[0] if errors else describe_failure(done.returncode, done.stderr)
+        raise OSError(f"mmdebstrap: {reason}")
 
 
 def debian_mirror() -> list[str]:

@@ -32,7 +32,7 @@ def read_boot(site: SiteDrivers, node: str) -> BootStatus:
     result = site.runner.run(node, LOOK, timeout_s=COMMAND_TIMEOUT_S)
     lines = result.stdout.split()
     if len(lines) != 2:
-        raise Rejected(f"{node}: {LOOK!r} exited {result.exit_code}: {result.stderr.strip()}")
+        raise Rejected(f"{node}: {LOOK!r} failed: {result.describe_failure()}")
     return BootStatus(boot_id=lines[0], state=lines[1])
 
 

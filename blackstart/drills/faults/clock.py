@@ -169,8 +169,8 @@ class ClockStepFault(HostFault):
         try:
             return float(result.stdout)
         except ValueError:
-            said = result.stderr.strip() or result.stdout.strip()
-            raise Rejected(f"the clock of {self.target} could not be read: {said}") from None
+            reason = result.stdout.strip() or result.describe_failure()
+            raise Rejected(f"the clock of {self.target} could not be read: {reason}") from None
 
 
 def step_clock(node: str, by_s: int) -> ClockStepFault:

@@ -69,7 +69,9 @@ def read_daemons(site: SiteDrivers, host: str, units: Sequence[str]) -> dict[str
     if not {*units}.isdisjoint(MAAS_SNAP):
         result = site.runner.run(host, LIST_SNAP_DAEMONS, timeout_s=LOOK_TIMEOUT_S)
         if not result.ok:
-            raise Rejected(f"{host}: MAAS's processes could not be listed: {result.stderr.strip()}")
+            raise Rejected(
+                f"{host}: MAAS's processes could not be listed: {result.describe_failure()}"
+            )
         for name, _, pid in (line.partition(" ") for line in result.stdout.splitlines()):
             daemons[name] = DaemonState("active", (*daemons.get(name, DaemonState()).ids, pid))
     return daemons

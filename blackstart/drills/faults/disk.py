@@ -141,7 +141,7 @@ class DiskFillFault(HostFault):
         result = site.runner.run(self.target, command, timeout_s=LOOK_TIMEOUT_S)
         path = result.stdout.strip()
         if not result.ok:
-            reason = result.stderr.strip() or f"exit {result.exit_code}"
+            reason = result.describe_failure()
             raise Rejected(f"{self.target}: cannot inspect {self.directory}: {reason}")
         if not path:
             return
@@ -159,7 +159,7 @@ class DiskFillFault(HostFault):
         figures = result.stdout.split()[-2:]
         if not result.ok or not all(map(str.isdecimal, figures)) or len(figures) < 2:
             raise Rejected(
-                f"{self.target}: df failed for {self.directory}: {result.stderr.strip()}"
+                f"{self.target}: df failed for {self.directory}: {result.describe_failure()}"
             )
         return int(figures[0]), int(figures[1])
 

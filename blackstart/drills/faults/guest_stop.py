@@ -28,7 +28,6 @@ from blackstart.model.faults.undo import COMPOSE, RedeployComposeProjectStep
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.redaction import mask_output
 
 BITE_S = paced(30.0)
 WIPE_TIMEOUT_S = paced(60.0)
@@ -117,9 +116,9 @@ class GuestStopFault(HostFault):
             site.deadmen.renew(require_deadman(plan))
             result = site.runner.run(self.target, wipe_command(again), timeout_s=WIPE_TIMEOUT_S)
             if not result.ok:
-                said = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
+                reason = result.describe_failure()
                 raise Rejected(
-                    f"{self.target}: the containers of {name} could not be removed: {said}"
+                    f"{self.target}: the containers of {name} could not be removed: {reason}"
                 )
         super().inject(site, plan)
 

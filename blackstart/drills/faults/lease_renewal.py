@@ -221,7 +221,7 @@ class DhcpRenewalFault:
         if not result.ok:
             raise Rejected(
                 f"{self.target}: the command to renew the DHCP lease failed: "
-                f"{result.stderr.strip()}"
+                f"{result.describe_failure()}"
             )
         self._lease_at_injection = parse_lease(site, self.target, result.stdout)
 
@@ -471,9 +471,9 @@ def _find_dhcp_client_unit(site: SiteDrivers, guest: str, held: HostDhcpLease) -
         if foreign or not seen.ok:
             raise Rejected(
                 f"{guest} can renew its lease only by restarting all networking ({unit}), which "
-                f"would lose these settings: {'; '.join(foreign) or seen.stderr.strip()}; exclude "
-                "this host, or switch it to systemd-networkd or dhcpcd, which can renew without "
-                "a restart"
+                f"would lose these settings: {'; '.join(foreign) or seen.describe_failure()}; "
+                "exclude this host, or switch it to systemd-networkd or dhcpcd, which can renew "
+                "without a restart"
             )
     return unit
 

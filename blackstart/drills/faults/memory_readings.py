@@ -13,8 +13,9 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.memory_fill import COUNT_GUESTS
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import Rejected
+from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hosts.oom import killed_guest
 from blackstart.model.hypervisors.guest_ids import matches_kernel_log_id
@@ -54,7 +55,9 @@ def require_no_userspace_oom_killer(site: SiteDrivers, host: str) -> None:
     """
     result = site.runner.run(host, KILLERS, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: could not check for userspace OOM killers: {result.stderr}")
+        raise Rejected(
+            f"{host}: could not check for userspace OOM killers: {result.describe_failure()}"
+        )
     found = dict.fromkeys(
         program
         for program, _, group in (line.partition(" ") for line in result.stdout.splitlines())
@@ -103,6 +106,9 @@ cat /proc/sys/kernel/random/boot_id
 dd if=/dev/kmsg iflag=nonblock bs=8192 2>/dev/null | grep -a '^[0-9]' |
     sed -n 's/^[0-9]*,\\([0-9]*\\),[^;]*;/\\1 /; /^[0-9]* oom-kill:/ p; $ p'"""
 """A script that prints the boot id, each OOM kill, and the newest kernel record, numbered."""
+
+IN_A_CONTAINER = "to test how its services recover from a kill, use the fault service-kill instead"
+"""The alternative to an OOM kill for a host that is a container."""
 
 GUESTS = f"{COUNT_GUESTS}\necho $running"
 """A script that counts running guests with builtins only, so that it works without memory."""
@@ -196,10 +202,19 @@ def read_oom_kills(site: SiteDrivers, host: str) -> KernelOomLog:
     result = site.runner.run(host, KILLS, timeout_s=LOOK_TIMEOUT_S)
     lines = result.stdout.splitlines()
     if len(lines) < 2 or not lines[-1].partition(" ")[0].isdigit():
-        raise Rejected(f"the kernel log of {host} could not be read: {result.stderr.strip()}")
+        reason = _explain_unreadable_log(site, host, result)
+        raise Rejected(f"the kernel log of {host} could not be read: {reason}")
     # The newest record is printed twice: it may be a kill itself.
     kills = {match[1]: _parse_kill(match) for line in lines[1:] if (match := _KILL.match(line))}
     return KernelOomLog(lines[0], int(lines[-1].partition(" ")[0]), tuple(kills.values()))
+
+
+def _explain_unreadable_log(site: SiteDrivers, host: str, result: CommandResult) -> str:
+    if not result.ok or result.stderr.strip() or not result.stdout:
+        return result.describe_failure()
+    if site.runner.run(host, SHARES_KERNEL, timeout_s=LOOK_TIMEOUT_S).ok:
+        return f"{host} is a container, and has no kernel of its own; {IN_A_CONTAINER}"
+    return "/dev/kmsg gave no records; check that it exists, and that the login has root privileges"
 
 
 def _parse_kill(match: re.Match[str]) -> OomKillRecord:
@@ -210,7 +225,7 @@ def count_guests(site: SiteDrivers, host: str) -> int:
     """Count the host's guest cgroups that have a running process. Raises ``DriverError``."""
     result = site.runner.run(host, GUESTS, timeout_s=LOOK_TIMEOUT_S)
     if not result.stdout.strip().isdigit():
-        raise Rejected(f"the guests on {host} could not be counted: {result.stderr.strip()}")
+        raise Rejected(f"the guests on {host} could not be counted: {result.describe_failure()}")
     return int(result.stdout)
 
 

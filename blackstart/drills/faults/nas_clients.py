@@ -65,7 +65,9 @@ def probe_mount(
     result = site.runner.run(mount.host, command, timeout_s=timeout_s + LOOK_TIMEOUT_S)
     answer = parse_mount_probe(mount.path, probe_s, result.exit_code, result.stdout, result.stderr)
     if answer is None:
-        raise Rejected(f"the mounts on {mount.host} could not be tested: {result.stderr.strip()}")
+        raise Rejected(
+            f"the mounts on {mount.host} could not be tested: {result.describe_failure()}"
+        )
     return answer
 
 
@@ -91,7 +93,9 @@ def read_mount_tables(site: SiteDrivers, mounts: Iterable[NfsMount]) -> dict[str
     for host in dict.fromkeys(mount.host for mount in mounts):
         result = site.runner.run(host, READ_TABLE, timeout_s=LOOK_TIMEOUT_S)
         if not result.ok:
-            raise Rejected(f"the mount table of {host} could not be read: {result.stderr.strip()}")
+            raise Rejected(
+                f"the mount table of {host} could not be read: {result.describe_failure()}"
+            )
         tables[host] = MountTable.parse(result.stdout)
     return tables
 

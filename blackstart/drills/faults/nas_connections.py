@@ -28,7 +28,7 @@ _SIMULATED_UNITS = {"nfs": "nfs-server.service", "smb": "smbd.service"}
 def _read_client_addresses(site: SiteDrivers, server: str, protocols: Collection[str]) -> list[str]:
     result = site.runner.run(server, CONNECTIONS, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"the clients of {server} could not be listed: {result.stderr.strip()}")
+        raise Rejected(f"the clients of {server} could not be listed: {result.describe_failure()}")
     addresses = {
         address_of_endpoint(peer)
         for port, peer in _CONNECTION.findall(result.stdout)

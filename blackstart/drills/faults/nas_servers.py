@@ -31,7 +31,7 @@ def _active_units(site: SiteDrivers, host: str, units: tuple[str, ...]) -> list[
     command = _state_query(units)
     result = site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: {command!r} exited {result.exit_code}: {result.stderr.strip()}")
+        raise Rejected(f"{host}: {command!r} failed: {result.describe_failure()}")
     states = parse_blocks(result.stdout.splitlines())
     return list(dict.fromkeys(unit["Id"] for unit in states if unit.get("ActiveState") == "active"))
 

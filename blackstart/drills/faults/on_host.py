@@ -24,7 +24,6 @@ from blackstart.model.faults.changes import undo_of
 from blackstart.model.faults.deadman import FIRED, NOT_RENEWED, DeadManTimer
 from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
-from blackstart.runtime.redaction import mask_output
 
 CHANGE_TIMEOUT_S = paced(60.0)
 LOOK_TIMEOUT_S = paced(15.0)
@@ -59,7 +58,7 @@ def run_guarded(
     if result.exit_code == NOT_RENEWED:
         raise Rejected(deadman.describe_unwritten_lease())
     if not result.ok:
-        reason = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
+        reason = result.describe_failure()
         raise Rejected(f"{host}: {what} failed: {reason}")
     return result.stdout
 
@@ -106,8 +105,7 @@ class HostFault(UndoStepReverter, ABC):
         host = self.host(site)
         result = site.runner.run(host, question, timeout_s=LOOK_TIMEOUT_S)
         if not result.ok:
-            reason = mask_output(result.stderr).strip()
-            raise Rejected(f"{host}: {question!r} exited {result.exit_code}: {reason}")
+            raise Rejected(f"{host}: {question!r} failed: {result.describe_failure()}")
         return result.stdout
 
     def plan(self, site: SiteDrivers) -> FaultPlan:

@@ -29,7 +29,7 @@ from blackstart.drills.faults.base import (
     manual_command,
     poll_until_proven,
 )
-from blackstart.drills.faults.memory_readings import read_oom_kills
+from blackstart.drills.faults.memory_readings import IN_A_CONTAINER, read_oom_kills
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.oom_restart import (
     RETURN_S,
@@ -75,7 +75,9 @@ EFFECT_S = paced(20.0)
 _MONITOR = "conmon"
 """Never the victim: without it, Podman may be unable to start its container again."""
 _OBSTACLES = {
-    "container": "it is a container, so the OOM killer would act on the machine around it",
+    "container": (
+        f"it is a container, so the OOM killer would act on the machine around it; {IN_A_CONTAINER}"
+    ),
     "kernel": "that needs root, /proc/sysrq-trigger, and Linux 4.13 or later",
     "swapoff": "swapoff is running, and the kernel would kill it instead; wait until it has ended",
     "group": "the kernel would kill everything in {}, which has memory.oom.group set",
@@ -282,7 +284,7 @@ class OomKillFault(UndoStepReverter):
         result = site.runner.run(self.target, change.obstacles_command(), timeout_s=READ_TIMEOUT_S)
         kind, _, detail = result.stdout.partition("\n")[0].partition(" ")
         if kind or not result.ok:
-            reason = _OBSTACLES.get(kind, "{}").format(detail or result.stderr.strip())
+            reason = _OBSTACLES.get(kind, "{}").format(detail or result.describe_failure())
             raise Rejected(
                 f"{self.target}: the OOM killer cannot be aimed at one process: {reason}"
             )

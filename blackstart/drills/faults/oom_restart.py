@@ -100,7 +100,7 @@ def read_missing(
     """Read which killed process of each service has not returned. Raises ``DriverError``."""
     result = site.runner.run(host, undo.list_missing_command(), timeout_s=READ_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: the processes could not be listed: {result.stderr.strip()}")
+        raise Rejected(f"{host}: the processes could not be listed: {result.describe_failure()}")
     rows = (line.split() for line in result.stdout.splitlines())
     missing = [UnrecoveredProcesses(undo.expected[int(index)], state) for index, state in rows]
     missing.sort(key=lambda item: item.state != "optional")

@@ -13,7 +13,7 @@ from typing import Annotated, Literal
 from pydantic import Field, TypeAdapter, ValidationError
 
 from blackstart.drills.faults.memory_fill import WORKLOAD_GROUPS
-from blackstart.drills.faults.memory_readings import read_oom_kills
+from blackstart.drills.faults.memory_readings import IN_A_CONTAINER, read_oom_kills
 from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.service_processes import read_processes
 from blackstart.drivers.base import SiteDrivers
@@ -43,7 +43,9 @@ echo
 systemctl show --state=running --property=Id,Type,UnitFileState,TriggeredBy '*.service'"""
 """A script that prints obstacles to the drill, the running containers and the running services."""
 _OBSTACLES = {
-    "container": "it is a container, so the memory of the machine around it would run out",
+    "container": (
+        "it is a container, so the memory of the machine around it would run out; " + IN_A_CONTAINER
+    ),
     "cgroups": (
         "its kernel does not report OOM kills per service; that needs cgroup v2 with the memory "
         "controller (on a Raspberry Pi, add cgroup_enable=memory to cmdline.txt)"
@@ -156,7 +158,9 @@ def read_workloads(site: SiteDrivers, host: str, *, until_oom: bool = True) -> R
     """
     result = site.runner.run(host, RUNNING, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: the running services could not be listed: {result.stderr.strip()}")
+        raise Rejected(
+            f"{host}: the running services could not be listed: {result.describe_failure()}"
+        )
     containers = {}
     for kind, first, *rest in (it.split() for it in result.stdout.splitlines() if " " in it):
         if kind == "obstacle" and until_oom:

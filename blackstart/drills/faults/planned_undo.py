@@ -14,7 +14,6 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.faults.undo import START_BOUND_S, UndoStep
 from blackstart.pace import paced
-from blackstart.runtime.redaction import mask_output
 
 ACTION_TIMEOUT_S = paced(60.0)
 PROOF_TIMEOUT_S = paced(15.0)
@@ -105,8 +104,7 @@ def run_undo_actions(site: SiteDrivers, plan: FaultPlan, actions: Iterable[UndoS
             continue
         if not result.ok:
             failed_there = True
-            error_text = mask_output(result.stderr).strip()
-            wrong.append(f"{action.kind}: exit {result.exit_code}: {error_text}")
+            wrong.append(f"{action.kind}: {result.describe_failure()}")
     if wrong:
         kind = Rejected if failed_there else Unreachable
         raise kind(f"{undo_host(plan)}: " + "; ".join(wrong))

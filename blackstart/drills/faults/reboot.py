@@ -148,7 +148,7 @@ class RebootFault:
         except (Unreachable, TimedOut):
             return
         if not result.ok:
-            raise Rejected(f"{self.target}: {command!r} failed: {result.stderr.strip()}")
+            raise Rejected(f"{self.target}: {command!r} failed: {result.describe_failure()}")
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Wait for a new boot ID, within the node's boot budget.

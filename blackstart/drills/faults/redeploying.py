@@ -116,8 +116,8 @@ def run_on_guest(site: SiteDrivers, guest: str, question: str, what: str) -> str
     """Run a command on a guest and return its output. Raises ``Rejected`` if it fails."""
     result = site.runner.run(guest, question, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        said = mask_output(result.stderr).strip() or f"exit {result.exit_code}"
-        raise Rejected(f"{guest}: could not determine {what}: {said}")
+        reason = result.describe_failure()
+        raise Rejected(f"{guest}: could not determine {what}: {reason}")
     return result.stdout
 
 

@@ -59,7 +59,7 @@ def list_running_guests(
     script = hypervisor_of(inventory, node).running
     result = runner.run(node, script, timeout_s=LOOK_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"the guests on {node} could not be listed: {result.stderr.strip()}")
+        raise Rejected(f"the guests on {node} could not be listed: {result.describe_failure()}")
     found: list[tuple[Tool, GuestId, dict[str, str]]] = []
     for line in result.stdout.splitlines():
         first, _, rest = line.partition(" ")

@@ -37,7 +37,7 @@ def read_invocation_id(site: SiteDrivers, host: str, unit: str) -> str:
     found = result.stdout.strip()
     if not result.ok or not found:
         raise Rejected(
-            f"{host}: systemd reports no invocation id for {unit}: {result.stderr.strip()}"
+            f"{host}: systemd reports no invocation id for {unit}: {result.describe_failure()}"
         )
     return found
 

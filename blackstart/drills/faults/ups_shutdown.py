@@ -61,7 +61,7 @@ def _run_script(site: SiteDrivers, node: str, request: str) -> dict[str, str]:
         node, f"{COMMAND} {request}", stdin=shutdown_script(), timeout_s=SCRIPT_S
     )
     if not result.ok:
-        raise Rejected(f"{node}: {NAME} {request} exited {result.exit_code}: {result.stderr[:200]}")
+        raise Rejected(f"{node}: {NAME} {request} failed: {result.describe_failure()}")
     return dict(line.partition(" ")[::2] for line in result.stdout.splitlines())
 
 

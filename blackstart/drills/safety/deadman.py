@@ -147,7 +147,7 @@ class DeadManTimerDriver:
         script = "\n".join([*lines, ""])
         result = self.runner.run(deadman.host, "sh -s", timeout_s=RELOAD_TIMEOUT_S, stdin=script)
         if not result.ok or "armed" not in result.stdout:
-            error = " ".join(result.stderr.split())
+            error = result.describe_failure()
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {error}")
 
     def storage_problems(self, host: str) -> tuple[str, ...]:
@@ -157,7 +157,7 @@ class DeadManTimerDriver:
         )
         result = self.runner.run(host, "sh -s", timeout_s=COMMAND_TIMEOUT_S, stdin=script)
         if not result.ok:
-            raise Rejected(f"{host}: could not read the free space: {result.stderr.strip()}")
+            raise Rejected(f"{host}: could not read the free space: {result.describe_failure()}")
         return tuple(result.stdout.splitlines())
 
     def renew(self, deadman: DeadManTimer) -> None:
@@ -174,7 +174,7 @@ class DeadManTimerDriver:
         if result.exit_code == NOT_RENEWED:
             raise DriverError(deadman.describe_unwritten_lease())
         if not result.ok:
-            error = result.stderr.strip() or f"exit {result.exit_code}"
+            error = result.describe_failure()
             raise DriverError(f"{deadman.host}: the dead-man timer could not be renewed: {error}")
 
     def fire(self, deadman: DeadManTimer) -> None:
@@ -182,7 +182,7 @@ class DeadManTimerDriver:
         command = f"[ ! -d {deadman.run} ] || touch {deadman.run}/fired"
         result = self.runner.run(deadman.host, command, timeout_s=COMMAND_TIMEOUT_S)
         if not result.ok:
-            error = result.stderr.strip()
+            error = result.describe_failure()
             raise Rejected(f"{deadman.host}: the dead-man timer could not be fired: {error}")
 
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
@@ -210,7 +210,9 @@ class DeadManTimerDriver:
         )
         result = self.runner.run(host, look, timeout_s=COMMAND_TIMEOUT_S)
         if not result.ok:
-            raise Rejected(f"{host}: could not check for dead-man timers: {result.stderr.strip()}")
+            raise Rejected(
+                f"{host}: could not check for dead-man timers: {result.describe_failure()}"
+            )
         return tuple(result.stdout.split())
 
 

@@ -144,7 +144,7 @@ class IncusGuestDriver:
         )
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
-            raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
+            raise Rejected(f"{guest}: reboot failed: {result.describe_failure()}")
         return "OK"
 
     def has_finished_autostart(self, node: str, since_wall: float) -> bool:

@@ -284,7 +284,7 @@ class LibvirtGuestDriver:
         )
         result = self._runner.run(node, line, timeout_s=timeout_s)
         if not result.ok:
-            raise Rejected(f"{guest}: reboot failed: {result.stderr.strip()}")
+            raise Rejected(f"{guest}: reboot failed: {result.describe_failure()}")
         return "OK"
 
     def has_finished_autostart(self, node: str, since_wall: float) -> bool:
@@ -299,7 +299,8 @@ class LibvirtGuestDriver:
             case [booted, ("yes" | "no") as tried] if booted.isdigit():
                 return tried == "yes" and int(booted) >= since_wall
         raise Rejected(
-            f"{node}: cannot tell whether libvirt has finished starting its guests: {result.stderr}"
+            f"{node}: cannot tell whether libvirt has finished starting its guests: "
+            f"{result.describe_failure()}"
         )
 
     def _connection_for(self, node: str) -> LibvirtConnection:

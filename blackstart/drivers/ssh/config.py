@@ -22,6 +22,7 @@ from urllib.parse import unquote, urlsplit
 
 from blackstart.errors import UsageError
 from blackstart.pace import paced
+from blackstart.runtime.failures import describe_failure
 
 TIMEOUT_S = paced(10.0)
 """The timeout of ``ssh -G``, which may run ``Match exec`` commands and query DNS."""
@@ -155,7 +156,7 @@ def _run_ssh_g(*arguments: str) -> _Options:
         key, _, value = line.partition(" ")
         options[key].append(value)
     if done.returncode or not options["hostname"]:
-        reason = "; ".join(done.stderr.strip().splitlines())
+        reason = describe_failure(done.returncode, done.stderr)
         raise UsageError(f"`ssh -G {arguments[-1]}` failed: {reason}")
     return options
 

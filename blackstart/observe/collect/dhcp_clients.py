@@ -60,7 +60,9 @@ def read_maas_backends(runner: CommandRunner, host: str) -> list[tuple[str, str]
     """Read the role and address of each server that a controller uses. Raises ``DriverError``."""
     result = runner.run(host, READ_MAAS_BACKENDS, timeout_s=2 * TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: MAAS's configuration could not be read: {result.stderr.strip()}")
+        raise Rejected(
+            f"{host}: MAAS's configuration could not be read: {result.describe_failure()}"
+        )
     rows = (line.partition(" ") for line in dict.fromkeys(result.stdout.splitlines()))
     return [(f"MAAS's {role}", address) for role, _, address in rows]
 

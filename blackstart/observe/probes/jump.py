@@ -62,7 +62,7 @@ def failure_from_tunnel(error: Exception) -> ProbeResult:
 def run_true(runner: CommandRunner, host: str) -> ProbeResult:
     """Test whether a host runs a command."""
     result = runner.run(host, "true", timeout_s=LOGIN_S)
-    return ProbeResult(result.ok, "" if result.ok else result.stderr.strip())
+    return ProbeResult(result.ok, "" if result.ok else result.describe_failure())
 
 
 def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) -> ProbeResult:

@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected
 from blackstart.pace import paced
-from blackstart.runtime.redaction import mask_output
 
 CRICTL = 'env PATH="$PATH:/usr/local/bin" crictl --timeout 30s'
 POD_UID = "io.kubernetes.pod.uid"
@@ -44,7 +43,7 @@ def read_pod_container(runner: CommandRunner, host: str, cgroup: str) -> PodCont
     def query(*arguments: str) -> Any:
         result = runner.run(host, f"{CRICTL} {shlex.join(arguments)} -o json", timeout_s=_READ_S)
         if not result.ok:
-            error = mask_output(result.stderr).strip().rpartition("\n")[2]
+            error = result.describe_failure()
             raise Rejected(f"it runs in a pod on {host}, where `crictl ps` must work: {error}")
         return json.loads(result.stdout)
 

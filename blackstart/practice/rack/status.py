@@ -17,6 +17,7 @@ from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.record import RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES, RackGuest, RackMachine
+from blackstart.runtime.failures import describe_failure
 from blackstart.runtime.invocation import blackstart_command
 
 DRIFT_S = 15.0
@@ -157,7 +158,8 @@ def add_applied_drift(now: RackStatus) -> RackStatus:
     except subprocess.TimeoutExpired:
         return replace(now, drift_unread=f"{keeper.name} gave no answer within {DRIFT_S:.0f} s")
     if done.returncode != 0:
-        return replace(now, drift_unread=f"{keeper.name}: {done.stderr.strip()}")
+        reason = describe_failure(done.returncode, done.stderr)
+        return replace(now, drift_unread=f"{keeper.name}: {reason}")
     return replace(now, drift=done.stdout.strip())
 
 

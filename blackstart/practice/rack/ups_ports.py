@@ -22,6 +22,7 @@ from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.redfish import RedfishError
 from blackstart.practice.rack.topology import UPS, RackTopology
 from blackstart.practice.rack.ups import EmulatedUps
+from blackstart.runtime.failures import describe_failure
 
 PORT = 3493
 SILENT_S = paced(60.0)
@@ -112,4 +113,5 @@ async def restart_nut(home: RackDirectory, topology: RackTopology, name: str) ->
     except subprocess.TimeoutExpired as error:
         raise RackMachineError(f"{name}: NUT did not restart within {REARM_S:.0f} s") from error
     if done.returncode != 0:
-        raise RackMachineError(f"{name}: NUT did not restart: {done.stderr.strip()}")
+        reason = describe_failure(done.returncode, done.stderr)
+        raise RackMachineError(f"{name}: NUT did not restart: {reason}")

@@ -18,6 +18,7 @@ from blackstart.errors import Unproven, UsageError
 from blackstart.linux.systemd import parse_properties
 from blackstart.model.repairs.units import enable_linger
 from blackstart.pace import paced
+from blackstart.runtime.failures import describe_failure
 
 TIMEOUT_S = paced(30.0)
 RUNTIME_DIRECTORY = Path("/run/systemd/system")
@@ -206,7 +207,8 @@ def systemctl(*arguments: str, check: bool = True) -> subprocess.CompletedProces
     """Run systemctl. Raises ``Unproven`` if it cannot be run or, with ``check``, if it fails."""
     result = _run_command([*systemctl_prefix(), *arguments])
     if check and result.returncode != 0:
-        raise Unproven(f"systemctl {' '.join(arguments)} failed: {result.stderr.strip()}")
+        reason = describe_failure(result.returncode, result.stderr)
+        raise Unproven(f"systemctl {' '.join(arguments)} failed: {reason}")
     return result
 
 

@@ -14,6 +14,7 @@ from blackstart.copies.twin.site.layout import GUEST_VLANS, TwinNetworkLayout
 from blackstart.copies.twin.site.sandbox import TUN, ip_program
 from blackstart.errors import Unproven
 from blackstart.pace import paced
+from blackstart.runtime.failures import describe_failure
 
 _TUNSETIFF, _IFF_TAP, _IFF_NO_PI = 0x400454CA, 0x2, 0x1000
 _SETTINGS = {
@@ -53,7 +54,8 @@ def attached(layout: TwinNetworkLayout) -> Iterator[dict[str, int]]:
             check=False,
         )
         if done.returncode != 0:
-            raise Unproven(f"could not configure the twins' network: {done.stderr.strip()}")
+            reason = describe_failure(done.returncode, done.stderr)
+            raise Unproven(f"could not configure the twins' network: {reason}")
         yield taps
 
 

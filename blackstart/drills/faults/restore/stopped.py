@@ -59,7 +59,9 @@ def plan_suspensions(site: SiteDrivers, host: str) -> list[ResumeRestartPolicySt
     """Return a step for each stopped container that Docker could start. Raises ``DriverError``."""
     result = site.runner.run(host, _LIST_STOPPED, timeout_s=CHANGE_TIMEOUT_S)
     if not result.ok:
-        raise Rejected(f"{host}: the stopped containers could not be read: {result.stderr.strip()}")
+        raise Rejected(
+            f"{host}: the stopped containers could not be read: {result.describe_failure()}"
+        )
     rows = (row for row in map(str.split, result.stdout.splitlines()) if len(row) == 5)
     return [
         ResumeRestartPolicyStep(

@@ -286,7 +286,7 @@ class NoReplayDriftGuard:
         if not seen.ok:
             return (
                 f"could not determine whether an incident replay has modified the rack ({keeper}: "
-                f"{seen.stderr.strip()})"
+                f"{seen.describe_failure()})"
             )
         if seen.stdout.strip():
             return (

@@ -16,6 +16,7 @@ from blackstart.practice.rack.errors import RackMachineError, RackPrerequisiteEr
 from blackstart.practice.rack.location import RackAccessLocation
 from blackstart.practice.rack.topology import DEMO
 from blackstart.reports.drill.summary import stored_summary
+from blackstart.runtime.failures import describe_failure
 from blackstart.runtime.invocation import DEFAULTS, module_command, program_command
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.runtime.signals import run_forwarding_signals
@@ -113,9 +114,8 @@ def _plant(defect: LatentMisconfiguration) -> None:
     except subprocess.TimeoutExpired as error:
         raise RackMachineError(f"planting the defect on {defect.host} timed out") from error
     if result.returncode != 0:
-        raise RackMachineError(
-            f"could not plant the defect on {defect.host}: {result.stderr.strip()}"
-        )
+        reason = describe_failure(result.returncode, result.stderr)
+        raise RackMachineError(f"could not plant the defect on {defect.host}: {reason}")
 
 
 def _print(label: str, text: str) -> None:

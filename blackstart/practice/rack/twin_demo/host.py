@@ -50,7 +50,9 @@ class DemoHost:
         """Run a command as root and return its output. Raises ``RackMachineError`` if it fails."""
         result = self.runner.run(NAME, command, timeout_s=COMMAND_S)
         if not result.ok:
-            raise RackMachineError(f"`{command}` failed on the demo host: {result.stderr.strip()}")
+            raise RackMachineError(
+                f"`{command}` failed on the demo host: {result.describe_failure()}"
+            )
         return result.stdout
 
     def wait_until_booted(self, interval_s: float = 2.0) -> None:

@@ -158,7 +158,7 @@ def test_auto_revert_timer_is_rejected_without_an_undo_action_for_the_same_host(
     [
         (CommandResult(FIRED, "", ""), Rejected, "has fired"),
         (CommandResult(74, "", ""), DriverError, "/run/blackstart-deadman is full"),
-        (CommandResult(2, "", ""), DriverError, "renewed: exit 2"),
+        (CommandResult(2, "", ""), DriverError, "renewed: exit code 2"),
         (CommandResult(2, "", "no shell"), DriverError, "renewed: no shell"),
     ],
 )

@@ -88,7 +88,7 @@ class TestUntilOom:
                 "systemd-oomd kills processes on low memory",
             ),
             ({"killers": 1}, "could not check for userspace OOM killers"),
-            ({"kmsg": BOOT}, "kernel log of a1 could not be read"),
+            ({"kmsg": ""}, "kernel log of a1 could not be read"),
             ({"meminfo": ""}, "memory use of a1 could not be read"),
         ],
     )
@@ -295,6 +295,25 @@ def test_oom_kills_are_read_from_kmsg_with_their_sequence_numbers(tmp_path: Path
     seen = memory_readings.read_oom_kills(site, "a1")
     assert seen.newest == 43
     assert [(kill.number, kill.guest, kill.task) for kill in seen.kills] == [(41, 102, "kvm")]
+
+
+@pytest.mark.parametrize(
+    ("read_code", "detect_code", "reason"),
+    [
+        (0, 0, "a1 is a container, .* use the fault service-kill"),
+        (0, 1, "/dev/kmsg gave no records"),
+        (137, 1, "exit code 137"),
+    ],
+)
+def test_unreadable_kernel_log_is_explained(read_code, detect_code, reason):
+    site, _ = scripted(
+        {
+            "kmsg": CommandResult(read_code, "boot-1\n", ""),
+            "systemd-detect-virt": CommandResult(detect_code, "", ""),
+        }
+    )
+    with pytest.raises(Rejected, match=reason):
+        memory_readings.read_oom_kills(site, "a1")
 
 
 def test_earlyoom_is_detected_on_the_host_but_not_inside_containers(tmp_path: Path) -> None:

@@ -122,7 +122,7 @@ class TestAsDeployed:
         said = refused({"docker inspect": CommandResult(1, "", "docker.service is not active\n")})
         assert (
             said == "box: could not determine which containers belong to web: "
-            "docker.service is not active"
+            "docker.service is not active (exit code 1)"
         )
 
     def test_redeploy_step_stored_without_a_project_name_runs_compose_by_directory(self) -> None:
