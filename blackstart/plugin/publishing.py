@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 PARENT_REPORTS = "--parent-reports"
 """The option by which a parent process says that it publishes the run, from this directory."""
+DEFAULT_DRILLS_OPTION = str(DRILLS)
 DEFAULT_DRILLS = {
     SiteKind.REAL: DRILLS,
     SiteKind.SIMULATED: SIMULATED_DRILLS,
@@ -43,7 +44,7 @@ def add_options(group: pytest.OptionGroup) -> None:
     group.addoption(
         "--drills",
         metavar="DIR",
-        default=str(DRILLS),
+        default=DEFAULT_DRILLS_OPTION,
         help="the directory in which drills store their evidence (default: the site's %(default)s)",
     )
     group.addoption(
@@ -76,7 +77,7 @@ class PublishingPlugin:
         results = self._find_results()
         default = DEFAULT_DRILLS[self._kind]
         self.drills_option: str = options.drills
-        if options.drills == str(DRILLS):
+        if options.drills == DEFAULT_DRILLS_OPTION:
             self.drills_option = str(default if results == root else results / default)
         self._drills = root / self.drills_option
         self._reports: Path = options.parent_reports or (results / default).parent
@@ -90,7 +91,7 @@ class PublishingPlugin:
         """The value of ``--drills`` with which a printed command finds this run's drills."""
         is_default = self._drills == self._reports / DRILLS.name
         is_implied = self._kind is not SiteKind.REAL or self._drills == DRILLS.absolute()
-        return str(DRILLS) if is_default and is_implied else str(self._drills)
+        return DEFAULT_DRILLS_OPTION if is_default and is_implied else str(self._drills)
 
     def _find_results(self) -> Path:
         """Return the directory whose ``reports/`` the ``blackstart`` commands use for this site."""

@@ -380,11 +380,11 @@ def _needs_retest(summary: DrillSummary) -> bool:
 
 
 def _next_step(summary: DrillSummary) -> str:
-    """Return the command that shows the evidence of a pass, or that repeats the scenario."""
+    """Return the command that shows the evidence, examines an open fault, or retests."""
     if summary.kind is not SiteKind.REAL:
         return _next_step_after_copy(summary)
-    if summary.open_faults:
-        return f"{blackstart_command('recover')}  # revert the open fault"
+    if summary.open_faults and summary.rescue:
+        return summary.rescue[0]
     # Only the rack records more about its environment than the kernels of the hosts.
     on_rack = any(not key.startswith("kernel of ") for key in summary.environment)
     if summary.refused:
@@ -392,7 +392,7 @@ def _next_step(summary: DrillSummary) -> str:
     if summary.plan_only:
         return step_after_plan(None if on_rack else summary.site)
     if summary.verdict is Verdict.PASS:
-        return f"{blackstart_command('report --open-hint')}  # review the evidence"
+        return blackstart_command("report --open-hint")
     selection = select_scenario(summary.scenario, summary.test)
     arming = () if on_rack else ("--arm", summary.site)
     arguments = shlex.join([*selection, *summary.strength.options(), *arming])

@@ -42,10 +42,10 @@ def test_terminal_summary_of_a_passed_drill_has_the_verdict_and_then_the_questio
     assert "http web ≤80s" in line(found, "outages")
     assert "guests-boot (3)" in line(found, "passed")
     assert "20260101-000000-test_node_reboot-pve1" in line(found, "evidence")
-    assert found[-1] == "next      blackstart drill --all"
+    assert found[-1] == "next      blackstart report --open-hint"
 
 
-def test_terminal_summary_names_each_failed_invariant_and_a_command_to_investigate(
+def test_terminal_summary_names_each_failed_invariant_and_the_retest(
     tmp_path: Path,
 ) -> None:
     found = shown(make(tmp_path, told.FAILED))
@@ -56,7 +56,7 @@ def test_terminal_summary_names_each_failed_invariant_and_a_command_to_investiga
     assert line(found, "!!") == "!!        guests boot            2 of 3  failed: k3s1"
     assert "1 unexpected: guests/k3s1/status: running -> stopped" in line(found, "changes")
     assert "guests-boot" not in line(found, "passed")
-    assert line(found, "next").startswith("next      ssh 10.77.0.11 ")
+    assert line(found, "next").startswith("next      blackstart drill 'scenarios/")
 
 
 def test_more_than_five_blockers_are_counted_not_listed(tmp_path: Path) -> None:
@@ -178,7 +178,7 @@ def test_suggested_rerun_command_selects_the_drill_by_name_and_repeats_the_inven
         update={"verdict": Verdict.UNPROVEN, "test": "::test_node_reboot[pve1]"}
     )
     again = "blackstart drill -k 'test_node_reboot[pve1]'"
-    assert _next_step(lost) == again
+    assert _next_step(lost).startswith(f"{again}  # ")
     home = lost.model_copy(update={"environment": {"kernel of a1": "6.12"}, "site": "home"})
     with repeating_options(inventory="home.yaml"):
-        assert _next_step(home) == f"{again} --inventory home.yaml --arm home"
+        assert _next_step(home).startswith(f"{again} --arm home --inventory home.yaml  # ")
