@@ -348,7 +348,6 @@ def pytest_configure(config: pytest.Config) -> None:
     if TWINS in config.stash:
         config.pluginmanager.register(config.stash[TWINS], "blackstart-twins")
     if PUBLISHING in config.stash:
-        config.option.drills = config.stash[PUBLISHING].drills_option
         config.pluginmanager.register(config.stash[PUBLISHING], "blackstart-publishing")
     config.pluginmanager.register(NoRerunPlugin(), "blackstart-reruns")
     _register_result_plugins(config)

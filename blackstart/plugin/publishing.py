@@ -64,7 +64,6 @@ class PublishingPlugin:
     """A pytest plugin that prepares the files of a run of drills, and publishes it at the end.
 
     ``options`` are those of the command line, which pytest has not yet parsed completely.
-    ``drills_option`` is the value of ``--drills``, or else its default for this site.
     """
 
     def __init__(self, options: argparse.Namespace, root: Path, inventory: Inventory) -> None:
@@ -76,10 +75,10 @@ class PublishingPlugin:
             self._kind = SiteKind.SIMULATED
         results = self._find_results()
         default = DEFAULT_DRILLS[self._kind]
-        self.drills_option: str = options.drills
+        self._drills_option: str = options.drills
         if options.drills == DEFAULT_DRILLS_OPTION:
-            self.drills_option = str(default if results == root else results / default)
-        self._drills = root / self.drills_option
+            self._drills_option = str(default if results == root else results / default)
+        self._drills = root / self._drills_option
         self._reports: Path = options.parent_reports or (results / default).parent
         self._run: DrillRun | None = None
         self._earlier_journals: frozenset[Path] = frozenset()
@@ -91,7 +90,7 @@ class PublishingPlugin:
         """The value of ``--drills`` with which a printed command finds this run's drills."""
         is_default = self._drills == self._reports / DRILLS.name
         is_implied = self._kind is not SiteKind.REAL or self._drills == DRILLS.absolute()
-        return DEFAULT_DRILLS_OPTION if is_default and is_implied else str(self._drills)
+        return DEFAULT_DRILLS_OPTION if is_default and is_implied else self._drills_option
 
     def _find_results(self) -> Path:
         """Return the directory whose ``reports/`` the ``blackstart`` commands use for this site."""
@@ -131,6 +130,13 @@ class PublishingPlugin:
         finally:
             self._publish()
 
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Point ``--drills`` to the site's directory, unless the user has chosen another."""
+        self._options = config.option
+        if config.option.drills == DEFAULT_DRILLS_OPTION:
+            config.option.drills = self._drills_option
+        self._drills = self._root / config.option.drills
+
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> Generator[None, object, object]:
         """Begin the run, and prepare its log and Allure's results if a drill is about to run."""
@@ -145,9 +151,7 @@ class PublishingPlugin:
             self._begin_run()
         will_drill = self._stores_drills and any(map(will_run, drills)) and not session.testsfailed
         if will_drill and not self._options.no_report:
-            with suppress(
-                OSError
-            ):  # the drills may be stored elsewhere; the report names the error
+            with suppress(OSError):  # drills can run without these files
                 self._prepare_files(config)
         return (yield)
 

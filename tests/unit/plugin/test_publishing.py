@@ -4,10 +4,13 @@ import json
 import re
 import shlex
 import threading
+from pathlib import Path
 
 import pytest
 
+from blackstart.copies.twin.site.record import record_failed_boot
 from blackstart.reports.drill.allure_results import results_in
+from tests.support.common import inline_pytest
 from tests.support.drills import command_line
 from tests.support.drills.owner_project import OwnerProject
 from tests.support.servers.notification_receiver import Receiver
@@ -193,3 +196,19 @@ def test_plan_lists_only_the_guards_with_new_evidence(tmp_path):
     assert guards.count("quorum") == guards.count("blockers") == 1
     assert not {"ups", "consent"}.intersection(guards)
     assert ran.said.count("more guards did not object") == 2
+
+
+def test_twin_report_is_written_outside_the_sandbox_and_not_published(pytester, monkeypatch):
+    def fail_to_boot(options, inventory, command):
+        (drills,) = (word.partition("=")[2] for word in command if word.startswith("--drills="))
+        record_failed_boot(Path(drills), inventory, [("a1", "a1 does not boot", "")], {})
+        raise pytest.UsageError("the twins did not start")
+
+    make_project(pytester.path)
+    monkeypatch.setattr("blackstart.plugin.twin.become_reader_process", fail_to_boot)
+
+    result = inline_pytest.run(pytester, "--twin", "--inventory=lab.yaml")
+
+    result.stdout.fnmatch_lines(["report    reports/twin/html/index.html"])
+    assert "a1 does not boot" in Path("reports/twin/html/index.html").read_text()
+    assert not Path("status.html").exists()
