@@ -578,6 +578,8 @@ class SiteDrivers:
     """Whether the site exists only in memory, so that its drills prove nothing."""
     lists_services: bool = True
     """Whether hosts can list their processes and containers; simulated hosts cannot."""
+    assume_unit: Callable[[str, Sequence[str]], None] = lambda *_: None
+    """Gives a simulated host the first of the units that a scenario names, if it has none."""
     thread_safe: bool = True
     """Whether several threads may use the runner; the virtual clock of a simulation has one."""
     twin: bool = False

@@ -33,6 +33,10 @@ class CommandRunnerBackend(BaseBackend):  # type: ignore[misc]  # testinfra ship
         self._timeout_s = timeout_s
         self._encoding = "utf-8"  # testinfra would ask the host's Python, a round trip each
 
+    def __repr__(self) -> str:
+        """Name only the host, because testinfra puts this text into its errors."""
+        return str(self.hostname)
+
     def run(self, command: str, *args: str, **_: Any) -> TestinfraResult:
         """Run ``command`` with a timeout, after filling its ``%s`` with the quoted ``args``."""
         line = self.get_command(command, *args)

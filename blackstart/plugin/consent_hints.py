@@ -1,4 +1,4 @@
-"""Collect the consents that the selected drills lack, to print one line for each host."""
+"""Collect the consents that the selected drills lack, to print one block for each host."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ if TYPE_CHECKING:
     from blackstart.model.faults.parameters import Value
     from blackstart.model.site.inventory import Inventory
 
-_WANTED: pytest.StashKey[list[tuple[str, str, str, Mapping[str, Value]]]] = pytest.StashKey()
+    _Entries = list[tuple[str, str, str, Mapping[str, Value]]]
+
+_WANTED: pytest.StashKey[_Entries] = pytest.StashKey()
+_USED: pytest.StashKey[_Entries] = pytest.StashKey()
 
 
 def want_consent(
@@ -22,23 +25,36 @@ def want_consent(
     config.stash.setdefault(_WANTED, []).append((_function_of(test), host, fault, values))
 
 
+def use_consent(
+    config: pytest.Config, test: str, host: str, fault: str, values: Mapping[str, Value]
+) -> None:
+    """Record the values of a test's fault, which a limit that another test adds must allow."""
+    config.stash.setdefault(_USED, []).append((_function_of(test), host, fault, values))
+
+
 def consent_hints(
     config: pytest.Config, inventory: Inventory, selected: Iterable[str]
 ) -> Iterator[str]:
-    """Yield the line to paste for each host whose consent the selected tests lack."""
-    from blackstart.model.faults.parameters import strongest
-    from blackstart.model.site.consent_hint import consent_hint
+    """Yield the block to paste for each host whose consent the selected tests lack."""
+    from blackstart.model.site.consent_hint import consent_block
 
     functions = set(map(_function_of, selected))
     by_host: dict[str, dict[str, dict[str, Value]]] = {}
     for function, host, fault, values in config.stash.get(_WANTED, []):
         if function in functions:
-            merged = by_host.setdefault(host, {}).setdefault(fault, {})
-            merged |= {
-                name: strongest([value, merged.get(name, value)]) for name, value in values.items()
-            }
-    for host, wanted in by_host.items():
-        yield consent_hint(inventory, host, wanted, datetime.now(UTC).date())
+            _merge(by_host.setdefault(host, {}).setdefault(fault, {}), values)
+    for _, host, fault, values in config.stash.get(_USED, []):
+        wanted = by_host.get(host, {}).get(fault, {})
+        _merge(wanted, {name: value for name, value in values.items() if name in wanted})
+    for host, faults in by_host.items():
+        yield consent_block(inventory, host, faults, datetime.now(UTC).date())
+
+
+def _merge(wanted: dict[str, Value], values: Mapping[str, Value]) -> None:
+    from blackstart.model.faults.parameters import strongest
+
+    for name, value in values.items():
+        wanted[name] = strongest([value, wanted.get(name, value)])
 
 
 def _function_of(node_id: str) -> str:

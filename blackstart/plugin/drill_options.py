@@ -15,8 +15,9 @@ from blackstart.errors import UsageError
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.plugin import settings
-from blackstart.plugin.consent_hints import want_consent
+from blackstart.plugin.consent_hints import use_consent, want_consent
 from blackstart.plugin.scenarios import DRILL
+from blackstart.plugin.simulated import unsupported_command
 from blackstart.plugin.targets import is_selected_by_name
 from blackstart.plugin.user_code import runs_user_code
 
@@ -48,6 +49,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     stamp = datetime.now(UTC).strftime("%Y%m%d-%H%M%S")
     name = f"{stamp}-{item.name}".translate(str.maketrans("[]/", "--_")).rstrip("-")
     name = name.encode()[:MAX_NAME_BYTES].decode(errors="ignore")
+    is_preview = config.getoption("plan") or config.getoption("simulated")
     return DrillOptions(
         scenario=item.name,
         budget_s=paced(parse_duration(marker.kwargs["budget"])),
@@ -69,6 +71,8 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         settings=settings.checked_settings(item.session),
         duration=settings.duration_of(item, marker),
         want_consent=partial(want_consent, config, item.nodeid),
+        use_consent=partial(use_consent, config, item.nodeid) if is_preview else None,
+        unsupported_command=partial(unsupported_command, config),
     )
 
 

@@ -125,7 +125,12 @@ def _junit_properties(
         return []
     unproven = isinstance(error, BlackstartError) and error.exit_code != BlackstartError.exit_code
     verdict = "pass" if report.passed else "unproven" if unproven else "fail"
+    is_plan = item.config.getoption("plan") and marked.name == "drill"
+    if is_plan and report.passed:
+        verdict = "unproven"
     found: list[tuple[str, object]] = [("verdict", verdict)]
+    if is_plan:
+        found.append(("plan", "true"))
     drill = sys.modules.get("blackstart.drills.engine")
     used = getattr(item, "funcargs", {}).get("drill")
     if drill is not None and isinstance(used, drill.Drill) and used.begun:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 import shutil
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -21,8 +21,10 @@ from blackstart.plugin.user_code import has_user_code_run
 if TYPE_CHECKING:
     from blackstart.drivers.base import SiteDrivers
     from blackstart.model.site.inventory import Inventory
+    from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
     from blackstart.practice.simulation.world import SimulatedSiteState
 
+_COMMANDS: pytest.StashKey[UnsupportedCommandPlugin] = pytest.StashKey()
 NOTHING_PROVEN = (
     "SIMULATED: no real machine was contacted, so this proves nothing about the real site"
 )
@@ -60,12 +62,18 @@ def check_options(given: argparse.Namespace) -> None:
         raise UsageError(f"--simulated needs {suggest_inventory_option()}")
 
 
+def unsupported_command(config: pytest.Config) -> Exception | None:
+    """Return the error of the current test's first command that the simulation does not model."""
+    return config.stash[_COMMANDS].error if _COMMANDS in config.stash else None
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class SimulatedSitePlugin:
     """A pytest plugin that holds the in-memory site of a simulated run."""
 
     world: SimulatedSiteState
     site: SiteDrivers
+    commands: UnsupportedCommandPlugin
 
     @classmethod
     def from_options(cls, given: argparse.Namespace, inventory: Inventory) -> SimulatedSitePlugin:
@@ -73,6 +81,7 @@ class SimulatedSitePlugin:
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
+        from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
         from blackstart.practice.simulation.drivers import simulated_site
         from blackstart.practice.simulation.failure_modes import load_world_file
         from blackstart.practice.simulation.world import SimulatedSiteState
@@ -80,7 +89,14 @@ class SimulatedSitePlugin:
 
         lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
         world = SimulatedSiteState(inventory, lies)
-        return cls(world, simulated_site(world))
+        site = simulated_site(world)
+        commands = UnsupportedCommandPlugin(site.runner)
+        return cls(world, replace(site, runner=commands), commands)
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """Register the plugin that watches the commands of tests."""
+        config.stash[_COMMANDS] = self.commands
+        config.pluginmanager.register(self.commands, "blackstart-unsupported-commands")
 
     def reset_for_drill(self, request: pytest.FixtureRequest, directory: Path) -> Path:
         """Reset the simulated site for a drill, and return a temporary directory for its locks."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.plugin.display import DISPLAY
+from blackstart.plugin.plan_errors import PlanErrorsPlugin
 from blackstart.runtime.shipped import shipped_module_name
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ _FORWARDERS = (
     __name__,
     "blackstart.drills.engine.progress",
     "blackstart.drivers.testinfra_host",
+    "blackstart.plugin.unsupported_commands",
     "tenacity",
     "testinfra",
 )
@@ -56,7 +58,7 @@ class _ListingRunner:
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
     ) -> CommandResult:
-        if _is_called_by_user():
+        if is_called_by_user():
             self.commands[f"to {host}: {command}"] += 1
         return self.inner.run(host, command, timeout_s=timeout_s, stdin=stdin)
 
@@ -64,7 +66,7 @@ class _ListingRunner:
         self.inner.forget(host)
 
 
-def _is_called_by_user() -> bool:
+def is_called_by_user() -> bool:
     """Return whether the nearest caller is outside blackstart; the guards share the runner."""
     for frame, _ in walk_stack(sys._getframe()):
         module = str(frame.f_globals.get("__name__", ""))
@@ -80,6 +82,16 @@ class UserCodePlugin:
 
     has_run: bool = False
     _commands: Counter[str] = field(default_factory=Counter)
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        """In a plan, register the plugins that decide how its tests are reported."""
+        if not config.getoption("plan"):
+            return
+        config.pluginmanager.register(PlanErrorsPlugin(), "blackstart-plan-errors")
+        if config.getoption("allure_report_dir", None):
+            from blackstart.plugin.plan_allure import PlanAllurePlugin
+
+            config.pluginmanager.register(PlanAllurePlugin(), "blackstart-plan-allure")
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> None:

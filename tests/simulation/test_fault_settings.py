@@ -40,6 +40,6 @@ def test_plan_prints_one_line_for_all_missing_consents_of_a_host(tmp_path):
     (tmp_path / "home.yaml").write_text(text)
     options = "--inventory=home.yaml", "--plan", "-k", "test_docker"
     ran = run(tmp_path, "blackstart", "drill", *options)
-    (line,) = re.findall(r"^consent +add this line to nodes.box: (.*)$", ran.said, re.MULTILINE)
-    consents = parse(f"{text}    {line}\n", "home.yaml").may_break("box")
+    (line,) = re.findall(r"^consent +add this line to nodes.box:\n(.*)$", ran.said, re.MULTILINE)
+    consents = parse(f"{text}{line}\n", "home.yaml").may_break("box")
     assert set(consents) == {"service-restart", "service-kill"}

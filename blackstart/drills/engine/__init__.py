@@ -33,7 +33,7 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
-from blackstart.drills.engine.scenario_errors import is_failure
+from blackstart.drills.engine.scenario_errors import describe_in_plan, is_failure
 from blackstart.drills.engine.scenario_lint import (
     LATE,
     LATE_WORKLOAD,
@@ -84,10 +84,7 @@ STALE = (
     "this `drill` belongs to a test that has ended; do not keep it, and fix any teardown that "
     "failed above"
 )
-NOT_ASSERTED = (
-    "the scenario's block ended at a failed assertion; a plan injects no fault, so only a real "
-    "run can judge it"
-)
+NOT_ASSERTED = "the block ended at a failed assertion"
 
 
 @dataclass
@@ -329,6 +326,7 @@ class Drill:
             with self._run_phases(block, faults, holds) as plan:
                 yield plan
         except BaseException as error:
+            block.escaped_error = error
             # A scenario may catch errors that arise because its fault was only planned.
             if not self.options.plan_only or isinstance(error, BlackstartError):
                 block.ended_by = error
@@ -379,10 +377,12 @@ class Drill:
     ) -> None:
         """Raise ``Refusal`` if none of the invariants has a target on this site.
 
-        Until the ``baselines`` are read, any host may have undeclared targets.
+        Until the ``baselines`` are read, any host may have undeclared targets. A simulation reads
+        none.
         """
-        hosts = self.site.state_readers or ()
-        if baselines is None and any(hosts_in_row(invariant, hosts) for invariant in invariants):
+        hosts = self.inventory.nodes if self.site.simulated else self.site.state_readers or ()
+        is_unread = baselines is None or self.site.simulated
+        if is_unread and any(hosts_in_row(invariant, hosts) for invariant in invariants):
             return
         reason = explain_nothing_to_judge(invariants, self.inventory, fault.target, baselines or {})
         if reason:
@@ -468,7 +468,8 @@ class Drill:
         except BaseException as error:
             if not is_failure(error):
                 raise
-            self.observer.note(ProgressMessage(NOT_ASSERTED, ProgressMessageKind.NOTICE))
+            text = describe_in_plan(error, NOT_ASSERTED)
+            self.observer.note(ProgressMessage(text, ProgressMessageKind.NOTICE))
 
 
 def _is_same_invariant(first: Invariant, second: Invariant) -> bool:

@@ -40,6 +40,7 @@ class FaultContextState:
     """The state of one ``with drill.fault(...)`` block.
 
     - ``at``: its ``FILE:LINE`` in the scenario.
+    - ``escaped_error``: the error that left it. Unlike ``ended_by``, it may be caught.
     - ``certain``: the line ranges of its unconditional ``drill.recovers`` calls.
     - ``reached``: the lines of the ``drill.recovers`` calls that have run.
     - ``has_custom_code``: whether it may do more than declare invariants and wait.
@@ -49,6 +50,7 @@ class FaultContextState:
     manager: AbstractContextManager[FaultPlan] | None = None
     state: Literal["written", "open", "over"] = "written"
     ended_by: BaseException | None = None
+    escaped_error: BaseException | None = None
     certain: list[range] = field(default_factory=list)
     reached: list[int] = field(default_factory=list)
     has_custom_code: bool = True

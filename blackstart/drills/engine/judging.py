@@ -186,7 +186,7 @@ class InvariantEvaluator:
             for results, table in judged
             if results or table.coverage
         }
-        for invariant in invariants:
+        for invariant in self._without_unsimulated(invariants, evidence):
             results = self._evaluate_invariant(invariant, evidence)
             if hosts_in_row(invariant, compared):
                 is_undeclared = explain_missing_targets(
@@ -205,6 +205,25 @@ class InvariantEvaluator:
                 f"{format_duration(seconds)} during {evidence.fault} on {evidence.target}"
             )
             self.log.record_unproven(EngineVerdictReason.OUTSIDE_RADIUS, name, reason)
+
+    def _without_unsimulated(
+        self, invariants: Sequence[Invariant], evidence: DrillEvidence
+    ) -> Sequence[Invariant]:
+        """Omit from a simulation the invariants that would find their targets on the real hosts."""
+        if not self.site.simulated:
+            return invariants
+        omitted = [
+            invariant
+            for invariant in invariants
+            if hosts_in_row(invariant, evidence.inventory.nodes)
+            and explain_missing_targets(invariant, evidence.inventory, evidence.target)
+        ]
+        if omitted:
+            names = ", ".join(dict.fromkeys(invariant.name for invariant in omitted))
+            self.log.notice(
+                f"the inventory declares nothing for {names}; only a real drill judges that"
+            )
+        return [invariant for invariant in invariants if invariant not in omitted]
 
     def _evaluate_invariant(
         self, invariant: Invariant, evidence: DrillEvidence

@@ -33,7 +33,12 @@ from blackstart.drills.engine.reminder import (
     describe_wait_condition,
 )
 from blackstart.drills.engine.rollback import FaultRollbackRunner
-from blackstart.drills.engine.scenario_errors import is_failure, is_interruption, judge_error
+from blackstart.drills.engine.scenario_errors import (
+    is_failure,
+    is_interruption,
+    judge_error,
+    may_be_side_effect,
+)
 from blackstart.drills.engine.scenario_lint import call_condition
 from blackstart.drills.faults.base import (
     PLAN,
@@ -403,6 +408,8 @@ class DrillExecutor(DrillComponent):
 
     def record_error(self, error: BaseException) -> None:
         """Keep an error for later, because reporting it must not delay the undo."""
+        if (command := self.drill.options.unsupported_command()) and may_be_side_effect(error):
+            error = command
         # An assertion may have failed only because the limit has ended the fault.
         is_void = self._limit.is_exceeded and is_failure(error)
         self._errors.append(self._limit.error() if is_void else error)

@@ -5,20 +5,36 @@ from __future__ import annotations
 import re
 import sys
 import sysconfig
-from traceback import walk_tb
+from collections.abc import Iterator
+from textwrap import shorten
+from traceback import walk_stack, walk_tb
+from types import FrameType
 
-from blackstart.drills.engine.block_tracking import DrillFailed
+from blackstart.drills.engine.block_tracking import DrillFailed, DrillUnproven
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.errors import Found, Unproven, describe_error, format_location
+from blackstart.errors import (
+    DriverError,
+    Found,
+    Refusal,
+    Unproven,
+    UsageError,
+    describe_error,
+    format_location,
+)
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.runtime.redaction import mask
 from blackstart.runtime.shipped import PACKAGE
 
 MAX_REASON = 2000
+MAX_SUMMARY = 160
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _DETAIL = re.compile(r"\+ (where|and) .*|assert False")
 _LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"), "<")
+
+
+class UnsupportedCommand(DriverError):
+    """Raised for a user's command that the simulation does not model; the text has its place."""
 
 
 def is_failure(error: BaseException) -> bool:
@@ -38,6 +54,40 @@ def is_failure(error: BaseException) -> bool:
 def is_from_user_code(error: BaseException) -> bool:
     """Return whether an error passed through the user's code, and not only through libraries."""
     return not isinstance(error, DrillFailed) and bool(_user_locations(error))
+
+
+def may_be_side_effect(error: BaseException) -> bool:
+    """Return whether a plan or a simulation may have caused an error of the user's code.
+
+    That is never true of a drill's own outcome, a mistake in its use, or an interruption.
+    """
+    usage_error = getattr(sys.modules.get("pytest"), "UsageError", UsageError)
+    decisive = (DrillAborted, DrillFailed, DrillUnproven, Refusal, UsageError, usage_error)
+    causes = [*error_chain(error)]
+    if is_interruption(error) or any(isinstance(cause, decisive) for cause in causes):
+        return False
+    return any(map(is_from_user_code, causes))
+
+
+def error_chain(error: BaseException) -> Iterator[BaseException]:
+    """Yield an error, the members of its groups, and the errors during which they were raised."""
+    errors = [error]
+    for current in errors:  # grows during the loop
+        yield current
+        members = current.exceptions if isinstance(current, BaseExceptionGroup) else ()
+        related = (*members, current.__context__)
+        errors += [other for other in related if other is not None and other not in errors]
+
+
+def describe_in_plan(error: BaseException, consequence: str) -> str:
+    """Describe an error of a planned test in one line, with its place and the remedy."""
+    places = (place for cause in error_chain(error) for place in _user_locations(cause)[-1:])
+    place = next(places, "the scenario")
+    summary = shorten(judge_error(error, "").reason, MAX_SUMMARY, placeholder=" ...")
+    return (
+        f"{place}: {consequence} ({summary}); a plan injects no fault, so put code that needs "
+        "one under `if drill.is_real:`"
+    )
 
 
 def _replaced_failure(error: BaseException) -> BaseException | None:
@@ -67,7 +117,7 @@ def judge_error(error: BaseException, target: str) -> Judgement:
         target=target,
         verdict=Verdict.FAIL if is_failure(error) else Verdict.UNPROVEN,
         reason=reason if len(reason) <= MAX_REASON else f"{reason[:MAX_REASON]}...",
-        evidence=_user_locations(error)[-1:],
+        evidence=() if isinstance(error, UnsupportedCommand) else _user_locations(error)[-1:],
     )
 
 
@@ -76,7 +126,7 @@ def _describe(error: BaseException) -> str:
         return "; ".join(map(_describe, error.exceptions))
     if (failure := _replaced_failure(error)) is not None:
         return f"{_describe(failure)}\nthen {describe_error(error)}"
-    if is_failure(error):
+    if is_failure(error) or isinstance(error, UnsupportedCommand):
         return str(error) or "an assertion of the scenario failed"
     return f"{type(error).__name__}: {error}".removesuffix(": ")
 
@@ -92,7 +142,22 @@ def _as_one_line(text: str) -> str:
 def _user_locations(error: BaseException) -> tuple[str, ...]:
     """Return ``FILE:LINE`` for each frame of an error's traceback that is not in a library."""
     return tuple(
-        format_location(frame.f_code.co_filename, line)
-        for frame, line in walk_tb(error.__traceback__)
-        if not frame.f_code.co_filename.startswith(_LIBRARIES)
+        format_location(frame.f_code.co_filename, line) for frame, line in user_frames(error)
     )
+
+
+def user_frames(error: BaseException) -> Iterator[tuple[FrameType, int]]:
+    """Yield each frame of an error's traceback that is not in a library, with its line."""
+    return (entry for entry in walk_tb(error.__traceback__) if _is_user_frame(entry[0]))
+
+
+def calling_user_line() -> str:
+    """Return ``FILE:LINE`` of the innermost caller that is not in a library."""
+    for frame, line in walk_stack(sys._getframe()):
+        if _is_user_frame(frame):
+            return format_location(frame.f_code.co_filename, line)
+    return "the scenario"
+
+
+def _is_user_frame(frame: FrameType) -> bool:
+    return not frame.f_code.co_filename.startswith(_LIBRARIES)

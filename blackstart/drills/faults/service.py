@@ -204,6 +204,7 @@ def find_service_units(site: SiteDrivers, host: str, units: tuple[str, ...]) -> 
 
 def first_restartable_unit(site: SiteDrivers, host: str, units: tuple[str, ...]) -> str:
     """Return the first active unit. Raises ``Rejected`` if restarting it would stop guests."""
+    site.assume_unit(host, units)
     unit = first_active_unit(site, host, units)
     if unit in LIBVIRT_UNITS:
         require_guests_survive_restart(

@@ -38,6 +38,7 @@ _LIST_LISTENERS = "ss -Hltunp 2>/dev/null || true"
 def find_unit_without_main_process(site: SiteDrivers, host: str, units: tuple[str, ...]) -> str:
     """Return the first active one of ``units`` if it has no main process. Does not raise."""
     with suppress(DriverError):  # the plan reports the error
+        site.assume_unit(host, units)
         unit = first_active_unit(site, host, units)
         command = f"systemctl show --property=MainPID --value {unit_argument(unit)}"
         if site.runner.run(host, command, timeout_s=LOOK_TIMEOUT_S).stdout.strip() == "0":

@@ -111,6 +111,9 @@ class DrillOptions:
     - ``settings``: the fault parameters from ``--set``.
     - ``duration``: the seconds from the scenario's marker, or ``auto``.
     - ``want_consent``: receives a host, a fault, and values that its consent does not allow yet.
+    - ``use_consent``: receives a host, a fault, and all values that a limit would have to allow.
+      It is set if the run ends with the missing consents, which refusals then omit.
+    - ``unsupported_command``: returns the error of a test's command that the simulation lacks.
     - ``past_drills``: returns the latest real drills of a site, oldest first.
     """
 
@@ -134,12 +137,14 @@ class DrillOptions:
     settings: Mapping[str, Value] = field(default_factory=dict)
     duration: float | Literal["auto"] | None = None
     want_consent: Callable[[str, str, Mapping[str, Value]], None] = lambda *_: None
+    use_consent: Callable[[str, str, Mapping[str, Value]], None] | None = None
     watched: bool = True
     schedule: str = ""
     past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
     test_id: str = ""
     has_user_code: bool = False
     has_record: Callable[[], bool] = lambda: True
+    unsupported_command: Callable[[], Exception | None] = lambda: None
 
 
 def unused_path(directory: Path) -> Path:

@@ -16,6 +16,8 @@ from blackstart.model.faults.parameters import ALL, BY_NAME, FaultParameter, Val
 from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.durations import Written
 
+AFTER_RESTART = "after_restart"
+"""The key of a consent that ``extended`` takes besides the names of parameters."""
 _Percent = Annotated[str, Field(pattern=r"^[0-9]{1,3}%$", examples=["90%"])]
 _PLAIN_WORD = r"(?!(null|true|false|yes|no|on|off|y|n)$)[a-z][\w.@-]*"
 """A name that YAML reads as text without quotes."""
@@ -98,10 +100,12 @@ class Consent(InventorySection):
 
     def extended(self, values: Mapping[str, Value]) -> Consent:
         """Return this consent with the limits raised to the values of these parameters."""
-        raised = {}
+        raised: dict[str, object] = {}
         for name, value in values.items():
-            limit = self.limit_of(BY_NAME[name])
-            raised[BY_NAME[name].consent_key] = parameters.strongest([value, limit or value])
+            if name == AFTER_RESTART:
+                raised[name] = True
+            elif not parameters.is_at_least(limit := self.limit_of(BY_NAME[name]), value):
+                raised[BY_NAME[name].consent_key] = parameters.strongest([value, limit or value])
         return self.model_copy(update=raised)
 
     def as_yaml(self) -> str:

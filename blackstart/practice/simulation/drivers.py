@@ -434,6 +434,7 @@ def simulated_site(world: SimulatedSiteState) -> SiteDrivers:
         kubernetes_boot_id=partial(kubernetes_boot_id, world),
         simulated=True,
         lists_services=False,
+        assume_unit=lambda host, units: world.hosts[host].ensure_any_unit_exists(units),
         thread_safe=False,
         ups=SimulatedUps(world) if inventory.rack is not None and inventory.supplies else None,
     )

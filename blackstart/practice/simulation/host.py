@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemoryStep
@@ -93,6 +93,11 @@ class SimulatedHost:
         """Create an active unit with this name if there is none, so that scenarios can use any."""
         if name not in self.units:
             self.units[name] = SimulatedSystemdUnit(named=True)
+
+    def ensure_any_unit_exists(self, names: Sequence[str]) -> None:
+        """Create the first of several alternative units, unless one of them exists."""
+        if self.units.keys().isdisjoint(names):
+            self.ensure_unit_exists(names[0])
 
     @property
     def named_units_run(self) -> bool:

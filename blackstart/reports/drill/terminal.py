@@ -89,6 +89,8 @@ def lines(
     rows = rows_of_drill(recorded, summary)
     details = [line for line in _detail_lines(recorded, summary) if line.cause not in reported]
     outcome = _describe_recovery(recorded, summary) if rows else _describe_outcome(summary)
+    if error := _only_error_in_simulation(summary):
+        outcome = ": ".join((*error.evidence, error.reason))
     if warnings := sum(line.label == "warning" for line in details):
         outcome += f"; {count(warnings, 'warning')}"
     return [
@@ -96,6 +98,14 @@ def lines(
         *(LabelledOutputLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
+
+
+def _only_error_in_simulation(summary: DrillSummary) -> Judgement | None:
+    """Return the test's error if it is a simulated drill's only problem; the headline has it."""
+    problems = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
+    is_only_error = [problem.name for problem in problems] == [EngineVerdictReason.SCENARIO]
+    is_unproven = summary.verdict is Verdict.UNPROVEN
+    return problems[0] if summary.simulated and is_unproven and is_only_error else None
 
 
 def _headlines(summary: DrillSummary, outcome: str) -> Iterator[LabelledOutputLine]:
@@ -264,6 +274,8 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
     wrong = [item for item in wrong if item.name != EngineVerdictReason.SAME_TEST]
     wrong = [judgement for judgement in wrong if not judgement.caused_by]
+    if _only_error_in_simulation(summary):
+        wrong = []
     by_reason: dict[tuple[Verdict, str, str], list[str]] = {}
     shown = _first_of_each_invariant(wrong)
     for item in shown:

@@ -16,7 +16,7 @@ def site_of(world: SimulatedSiteState) -> SiteDrivers:
     """As ``simulated_site``, and taken for a real one; rehearsals are known, too, and its UPS
     takes orders as the rack's does."""
     ups = SimulatedUps(world) if world.inventory.supplies else None
-    site = replace(simulated_site(world), simulated=False, ups=ups)
+    site = replace(simulated_site(world), simulated=False, ups=ups, assume_unit=lambda *_: None)
     world.run = ShellWithCopies(world).run
     return site
 

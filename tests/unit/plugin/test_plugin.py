@@ -281,7 +281,7 @@ def test_no_willing_target_is_unproven(pytester: pytest.Pytester) -> None:
     document["nodes"] = {"a1": {"address": "10.0.0.11"}}
     result = run(pytester, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["consent * may_break: {*: {until: 20??-??-??}}"])
+    result.stdout.fnmatch_lines(["consent *", "    may_break: {*: {until: 20??-??-??}}"])
 
 
 CPU_LOAD = ROOT / "scenarios/test_cpu_load.py"

@@ -42,6 +42,8 @@ def test_plan_lists_only_the_commands_of_the_scenario(project, options):
     ]
     assert "your own code has run" in run.output
     assert "nothing was changed" not in run.output
+    assert [result["status"] for result in run.allure] == ["skipped"]
+    assert {("verdict", "unproven"), ("plan", "true")} <= set(run.junit)
 
 
 def test_real_drill_is_real(project):
@@ -56,6 +58,6 @@ def test_real_drill_is_real(project):
 def test_simulation_claims_no_contact_only_for_shipped_code(project, name, is_custom):
     (project.directory / "conftest.py").unlink()
     run = project.blackstart("drill", "--simulated", "-k", name)
-    assert run.code == 0, run.said
+    assert run.code == (3 if is_custom else 0), run.said
     assert ("your own code has run" in run.said) == is_custom
     assert ("no real machine was contacted" in run.said) != is_custom

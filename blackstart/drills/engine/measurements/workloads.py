@@ -61,10 +61,12 @@ class DrillWorkloads(Measurement):
                 f"canary {name}: writes to {location}, and removes that afterwards; backups and "
                 f"synchronisation will see these files unless they exclude {CANARY_PREFIX}*"
             )
+        names = ", ".join([*(workload.name for workload in declared), *self._canaries])
         if site.simulated and texts:
-            names = ", ".join([*(workload.name for workload in declared), *self._canaries])
             texts = [f"a simulation runs no workload or canary: {names}"]
             self._canaries = {}
+        elif self.drill.options.plan_only and texts:
+            texts.append(f"a plan runs no workload or canary: {names}")
         show = self.log.notice if site.simulated else self.log.note
         for text in texts:
             show(text)

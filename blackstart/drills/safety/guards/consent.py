@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.drills.faults.base import FaultPlan
@@ -15,7 +15,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.drills.safety.guards.service_consent import refuse_services
+from blackstart.drills.safety.guards.service_consent import refuse_services, units_to_list
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
@@ -34,8 +34,9 @@ from blackstart.model.faults.parameters import (
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subject
-from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.consent_entry import AFTER_RESTART, Consent
 from blackstart.model.site.consent_hint import consent_hint
+from blackstart.model.site.consents import required_values
 from blackstart.model.values.durations import format_duration
 from blackstart.runtime.invocation import blackstart_command
 
@@ -102,46 +103,98 @@ class TargetConsentGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a target has no valid consent to this fault, or the plan exceeds its limits."""
-        plan, inventory = request.plan, request.site.inventory
+        plan = request.plan
         now = request.site.clock.wall()
         if behind := clock_is_behind(request.terms.drills, now):
             return behind
         today = datetime.fromtimestamp(now, UTC).date()
-        for target in plan.consent_required_from or (plan.target,):
-            consent = inventory.may_break(target).get(plan.fault)
-            excess = _values_beyond(consent, plan, target)
-            service = plan.named_service
-            units = {UNITS.name: (service.consent_name,)} if service and consent is None else {}
-            hint = consent_hint(inventory, target, {plan.fault: {**excess, **units}}, today)
-            if consent is None:
-                return f"{target} has not opted in to {plan.fault}; {hint}"
-            if today > consent.until:
-                return (
-                    f"the consent of {target} to {plan.fault} expired on {consent.until}; extend "
-                    "`until:` under its may_break in the inventory"
-                )
-            if excess:
-                values = FaultStrength(values=excess).describe()
-                remedy = _describe_remedy(excess, hint)
-                return f"the consent of {target} to {plan.fault} does not allow {values}; {remedy}"
+        targets = plan.consent_required_from or (plan.target,)
+        for target in targets:
+            _collect_consent(request, target, today)
+        for target in targets:
+            if refusal := _refuse_target(request, target, today):
+                return refusal
         if (why := plan.only_by_name_reason) and not request.terms.named:
             scenario = function_of(request.terms.scenario)
             return f"{why}, so this drill runs only when selected by name: -k {scenario}"
-        return _refuse_follow_up_renewal(request) or refuse_services(request.site, plan, today)
+        if _lacks_after_restart(request):
+            return (
+                f"the consent of {plan.target} to {plan.fault} does not allow a renewal after "
+                "another fault; add `after_restart: true` to that consent"
+            )
+        if (missing := refuse_services(request.site, plan)) is None:
+            return None
+        return missing.problem + (_hint(request, plan.target, today) if missing.names else "")
 
 
-def _refuse_follow_up_renewal(request: SafetyGuardContext) -> str | None:
-    """Refuse to renew a node's lease after another fault, unless its consent says so."""
+def _refuse_target(request: SafetyGuardContext, host: str, today: date) -> str | None:
+    """Refuse if a host's consent is missing, has expired, or allows only a weaker fault."""
+    plan = request.plan
+    consent = request.site.inventory.may_break(host).get(plan.fault)
+    if consent is None:
+        return f"{host} has not opted in to {plan.fault}{_hint(request, host, today)}"
+    if today > consent.until:
+        return (
+            f"the consent of {host} to {plan.fault} expired on {consent.until}; extend "
+            "`until:` under its may_break in the inventory"
+        )
+    if excess := _values_beyond(consent, plan, host):
+        values = FaultStrength(values=excess).describe()
+        remedy = _describe_out_of_range(excess) or _hint(request, host, today)
+        return f"the consent of {host} to {plan.fault} does not allow {values}{remedy}"
+    return None
+
+
+def _hint(request: SafetyGuardContext, host: str, today: date) -> str:
+    """Return the end of a refusal with the line to paste, unless the run prints a merged one."""
+    if request.terms.use_consent is not None:
+        return ""
+    wanted = {request.plan.fault: _missing_values(request, host)}
+    return f"; {consent_hint(request.site.inventory, host, wanted, today)}"
+
+
+def _collect_consent(request: SafetyGuardContext, host: str, today: date) -> None:
+    """In a plan or a simulation, record what a host's consent lacks, and what the fault uses."""
+    plan, options = request.plan, request.terms
+    if options.use_consent is None:
+        return
+    consent = request.site.inventory.may_break(host).get(plan.fault)
+    missing = _missing_values(request, host)
+    if missing or consent is None or today > consent.until:
+        options.want_consent(host, plan.fault, missing)
+    used = {**plan.strength.values, **_implied_values(plan, host)}
+    if consent is not None and not consent.units and host == plan.target:
+        used[UNITS.name] = units_to_list(request.site, plan)
+    options.use_consent(host, plan.fault, _within_range(used))
+
+
+def _missing_values(request: SafetyGuardContext, host: str) -> dict[str, Value]:
+    """Return the values that a host's consent must gain. A new one names the units of the plan."""
+    site, plan = request.site, request.plan
+    consent = site.inventory.may_break(host).get(plan.fault)
+    values = _within_range(_values_beyond(consent, plan, host))
+    if consent is None:
+        values = required_values(site.inventory, host, plan.fault) | values
+    if host != plan.target:
+        return values
+    needs_units = consent is None or consent.units or plan.named_service
+    if needs_units and (units := units_to_list(site, plan)):
+        values[UNITS.name] = units
+    if _lacks_after_restart(request):
+        values[AFTER_RESTART] = True
+    return values
+
+
+def _within_range(values: Mapping[str, Value]) -> dict[str, Value]:
+    return {name: value for name, value in values.items() if BY_NAME[name].accepts(value)}
+
+
+def _lacks_after_restart(request: SafetyGuardContext) -> bool:
+    """Return whether a node's lease is renewed after another fault, without consent to that."""
     plan, inventory = request.plan, request.site.inventory
     is_node_renewal = plan.fault == "lease-renewal" and plan.target in inventory.nodes
-    if not (request.is_follow_up and is_node_renewal):
-        return None
-    if inventory.may_break(plan.target)[plan.fault].after_restart:
-        return None
-    return (
-        f"the consent of {plan.target} to {plan.fault} does not allow a renewal after another "
-        "fault; add `after_restart: true` to that consent"
-    )
+    consent = inventory.may_break(plan.target).get(plan.fault)
+    return request.is_follow_up and is_node_renewal and not (consent and consent.after_restart)
 
 
 def _values_beyond(consent: Consent | None, plan: FaultPlan, host: str) -> dict[str, Value]:
@@ -169,12 +222,12 @@ def _implied_values(plan: FaultPlan, host: str) -> dict[str, Value]:
     return {POWER_DURATION.name: off_s + max(delay_s - STORAGE_DELAY_S, 0.0)}
 
 
-def _describe_remedy(excess: Mapping[str, Value], hint: str) -> str:
-    """Return the hint, unless no consent could have one of the values as its limit."""
+def _describe_out_of_range(excess: Mapping[str, Value]) -> str:
+    """Return the end of a refusal if no consent could have one of the values as its limit."""
     for name, value in excess.items():
         if not (parameter := BY_NAME[name]).accepts(value):
-            return f"weaken the fault; `{parameter.consent_key}:` takes {parameter.allowed_range}"
-    return hint
+            return f"; weaken the fault; `{parameter.consent_key}:` takes {parameter.allowed_range}"
+    return ""
 
 
 class DrillsNotHaltedGuard:

@@ -11,8 +11,8 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.faults.parameters import UNITS
 from blackstart.model.faults.service_target import split_service_key
+from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_entry import Consent
-from blackstart.model.site.consent_hint import consent_hint
 from blackstart.observe.services.collect import services_of
 from blackstart.observe.services.consent import (
     MissingConsent,
@@ -25,7 +25,7 @@ from blackstart.observe.services.model import HostService, HostServices
 from blackstart.observe.services.roles import units_allowed_by_role
 
 
-def refuse_services(site: SiteDrivers, plan: FaultPlan, today: date) -> str | None:
+def refuse_services(site: SiteDrivers, plan: FaultPlan) -> MissingConsent | None:
     """Refuse unless the target's consent allows all that the plan stops, restarts or kills.
 
     The host's services are read only if the answer depends on them.
@@ -39,27 +39,51 @@ def refuse_services(site: SiteDrivers, plan: FaultPlan, today: date) -> str | No
     if not (needs_listing or (consent.exclude_units and (keys or fills_all_memory(plan)))):
         return None
     try:
-        services = services_of(site, host) if site.lists_services else _assume_services(plan)
+        services = _read_services(site, plan)
     except DriverError as error:
-        return (
+        return MissingConsent(
             f"the consent of {host} to {fault} depends on what the host runs, which could not be "
             f"read: {error}"
         )
-    if (named := plan.named_service) and named.kind == "pod":  # hosts do not list their pods
-        pod = HostService(named.name, "kubelet", controller="Kubernetes")
-        services = HostServices.of(host, (*services.by_key.values(), pod))
     missing = _find_missing_consent(services, plan, consent, exempt)
     if missing is None:
         return None
     text = f"the consent of {host} to {fault} does not cover this drill: {missing.problem}"
-    if not missing.names:
-        return text
-    wanted = {fault: {UNITS.name: missing.names}}
-    return f"{text}; {consent_hint(site.inventory, host, wanted, today)}"
+    return MissingConsent(text, missing.names)
+
+
+def units_to_list(site: SiteDrivers, plan: FaultPlan) -> tuple[str, ...]:
+    """Return the names that ``units:`` must gain for a plan, once the consent has that key."""
+    host, fault, keys = plan.target, plan.fault, plan.targeted_services
+    exempt = units_allowed_by_role(site.inventory, host, fault, keys)
+    named = plan.named_service
+    if UNITS not in kind_of(fault).parameters or (named is None and exempt.issuperset(keys)):
+        return ()
+    consent = site.inventory.may_break(host).get(fault, Consent(until=date.min))
+    try:
+        services = _read_services(site, plan)
+    except DriverError:
+        services = _assume_services(plan)
+    missing = _find_missing_consent(services, plan, consent, exempt, is_limited=True)
+    return missing.names if missing else ()
+
+
+def _read_services(site: SiteDrivers, plan: FaultPlan) -> HostServices:
+    """Return what the plan's target runs. Raises ``DriverError``."""
+    services = services_of(site, plan.target) if site.lists_services else _assume_services(plan)
+    if (named := plan.named_service) and named.kind == "pod":  # hosts do not list their pods
+        pod = HostService(named.name, "kubelet", controller="Kubernetes")
+        return HostServices.of(plan.target, (*services.by_key.values(), pod))
+    return services
 
 
 def _find_missing_consent(
-    services: HostServices, plan: FaultPlan, consent: Consent, exempt: Collection[str]
+    services: HostServices,
+    plan: FaultPlan,
+    consent: Consent,
+    exempt: Collection[str],
+    *,
+    is_limited: bool = False,
 ) -> MissingConsent | None:
     if fills_all_memory(plan):
         return find_excluded_victim(services, consent.exclude_units)
@@ -69,7 +93,7 @@ def _find_missing_consent(
         return exclusion
     if plan.named_service is not None:
         return missing_consent(services, consent.units, plan.fault, plan.named_service)
-    if not consent.units:
+    if not (consent.units or is_limited):
         return None
     return find_unlisted(
         services, consent.units, plan.fault, unique, [targets[key] for key in exempt]

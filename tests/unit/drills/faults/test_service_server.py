@@ -6,6 +6,7 @@ import re
 import subprocess
 from dataclasses import replace
 from datetime import date
+from pathlib import Path
 
 import pytest
 
@@ -15,7 +16,9 @@ from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.faults.base import PLAN, SupportsRealisticStrength
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.service_pod import AwaitPodContainerStep
-from blackstart.drills.safety.guards.service_consent import refuse_services
+from blackstart.drills.safety.guards.base import SafetyGuardContext
+from blackstart.drills.safety.guards.consent import TargetConsentGuard
+from blackstart.drills.safety.options import DrillOptions
 from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.observe.discover.servers import propose_consent
@@ -56,6 +59,12 @@ def plan_of(site, fault=None):
     return (fault or restart_server("home", "dns")).adapt_to_target(site).plan(site)
 
 
+def refusal_of(site, plan):
+    nowhere = Path("/nonexistent")
+    options = DrillOptions("test_dns", 60, "home", nowhere, nowhere, nowhere)
+    return TargetConsentGuard().refuse(SafetyGuardContext(site, options, plan, facts=None))
+
+
 def podman_host():
     host = ServerHost(HOME)
     host.services.container("pihole", "pihole", pid="", ipc="", status="running", at="", conmon=7)
@@ -68,7 +77,7 @@ def test_unit_of_the_hosts_role_needs_no_name_in_the_consent():
     )
     plan = plan_of(site)
     assert plan.targeted_services == ("unbound.service",)
-    assert refuse_services(site, plan, TODAY) is None
+    assert refusal_of(site, plan) is None
 
 
 @pytest.mark.parametrize(
@@ -83,13 +92,13 @@ def test_unit_of_the_hosts_role_needs_no_name_in_the_consent():
 def test_other_server_needs_the_line_that_the_refusal_and_discover_propose(host, stdout, name):
     site = site_with(host, stdout)
     plan = plan_of(site)
-    refusal = refuse_services(site, plan, TODAY)
+    refusal = refusal_of(site, plan)
     *_, comment = propose_consent("home", {"dns": plan.named_service}, TODAY)
     for text in (refusal, comment):
         line = re.search(r"may_break: \{.*", text)[0]
         assert f"units: [{name}]" in line
         site = site_with(host, stdout, line)
-        assert refuse_services(site, plan, TODAY) is None
+        assert refusal_of(site, plan) is None
     units = site.inventory.may_break("home")["service-restart"].units
     assert not choose(host.services.services, units, "service-restart").errors
     assert changes_of(PLAN.validate_json(PLAN.dump_json(plan)))[0].undo()
@@ -99,7 +108,7 @@ def test_other_server_needs_the_line_that_the_refusal_and_discover_propose(host,
 def test_units_all_does_not_include_a_pod(keys):
     consent = f"may_break: {{service-restart: {{until: 2030-12-31, {keys}}}}}"
     site = site_with(forwarding_to("10.42.0.5").pod("10.42.0.5"), "", consent)
-    assert "does not cover" in refuse_services(site, plan_of(site), TODAY)
+    assert "does not cover" in refusal_of(site, plan_of(site))
 
 
 def test_forwarded_server_is_the_target_and_has_no_role():
@@ -108,7 +117,7 @@ def test_forwarded_server_is_the_target_and_has_no_role():
     )
     plan = plan_of(site)
     assert plan.target == "other"
-    assert "nodes.other" in refuse_services(site, plan, TODAY)
+    assert "nodes.other" in refusal_of(site, plan)
 
 
 def test_server_on_a_machine_without_a_login_is_refused():

@@ -1,0 +1,101 @@
+"""The block that a plan prints can be pasted into the inventory, and then the plan is ready."""
+
+import re
+
+import pytest
+
+from blackstart.loader.inventory import parse
+from tests.support.drills.plugin_runner import run
+from tests.support.paths import ROOT
+
+HOST = """site: home
+domain: home.test
+ssh: {user: root, key: "file:/key", known_hosts: "file:/known"}
+nodes:
+  box:
+    address: 192.0.2.10
+    role: host
+    runs: [docker]
+"""
+SCENARIOS = """
+import pytest
+from blackstart import default_invariants, kill_service, reboot, restart_unit, stop_service
+from blackstart import ServiceTarget, restart_service
+
+@pytest.mark.drill(fault="service-stop", budget="3m")
+@pytest.mark.parametrize(("fault", "seconds"), [
+    (kill_service("box", "redis-server"), 0),
+    (kill_service("box", "nginx"), 0),
+    (stop_service("box", "smbd"), 45),
+    (stop_service("box", "cups"), 30),
+    (restart_service("box", "nginx"), 0),
+    (restart_unit(ServiceTarget("box", "wiki.service", "unit")), 0),
+    (reboot("box"), 0),
+])
+def test_mine(drill, fault, seconds):
+    with drill.fault(fault):
+        drill.recovers(*default_invariants(drill.inventory))
+        drill.hold(seconds)
+"""
+PRESENT = (
+    "hard-reset: {until: 2020-01-01, reason: 'old: keep'}",
+    "reboot: {until: 2020-01-01}",
+    "service-restart: {until: 2099-01-01}",
+    "service-stop: {until: 2099-01-01, max_duration: 10s, units: [smbd], exclude_units: [db]}",
+)
+
+
+def plan_and_paste(pytester, consents, *tests):
+    """Paste the block in place of ``consents``, and return its heading and the new consents."""
+    pytester.makepyfile(test_mine=SCENARIOS)
+    first = run(pytester, *tests, "--plan", inventory=HOST + consents)
+    output = first.stdout.str()
+    assert first.ret == 3
+    assert output.count("may_break: {") == 1
+    ((heading, line),) = re.findall(r"^consent +(.*)\n(.*)", output, re.MULTILINE)
+    second = run(pytester, *tests, "--plan", inventory=f"{HOST}{line}\n")
+    assert second.ret == 0
+    assert "may_break: {" not in second.stdout.str()
+    return heading, parse(f"{HOST}{line}\n", "home.yaml").may_break("box")
+
+
+def test_new_consents_name_only_the_units_of_the_scenarios(pytester):
+    heading, consents = plan_and_paste(pytester, "", "test_mine.py")
+    assert heading == "add this line to nodes.box:"
+    assert {fault: consent.units for fault, consent in consents.items()} == {
+        "service-kill": ("nginx", "redis-server"),
+        "service-stop": ("cups", "smbd"),
+        "service-restart": ("nginx", "wiki"),
+        "reboot": (),
+    }
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "    may_break:\n" + "".join(f"      {entry}\n" for entry in PRESENT),
+        f"    may_break: {{{', '.join(PRESENT)}}}\n",
+    ],
+    ids=["block", "flow"],
+)
+def test_present_consents_are_kept_and_each_change_is_named(pytester, text):
+    before = parse(HOST + text, "home.yaml").may_break("box")
+    heading, after = plan_and_paste(pytester, text, "test_mine.py")
+    assert heading == (
+        "replace may_break of nodes.box with this line, which adds service-kill; changes `until:` "
+        "of reboot; changes `units:` of service-restart; changes `max_duration:` and `units:` of "
+        "service-stop:"
+    )
+    assert after["hard-reset"] == before["hard-reset"]
+    assert after["service-restart"].units == ("nginx", "wiki")
+    assert (after["service-stop"].max_duration, after["service-stop"].exclude_units) == (
+        45,
+        ("db",),
+    )
+
+
+def test_shipped_scenarios_replace_an_empty_key(pytester):
+    files = (f"{ROOT}/scenarios/{name}.py" for name in ("test_node_reboot", "test_wrong_clock"))
+    heading, consents = plan_and_paste(pytester, "    may_break: {}\n", *files, "test_mine.py")
+    assert heading.startswith("replace may_break of nodes.box")
+    assert {"reboot", "service-kill"} < set(consents)
