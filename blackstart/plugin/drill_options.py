@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING
+from uuid import uuid4
 
 import pytest
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from blackstart.drills.safety.options import DrillOptions
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
+_RUN_ID = pytest.StashKey[str]()
 MAX_NAME_BYTES = 150
 """The length of a drill's directory name, without the suffixes of a test's further drills."""
 TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
@@ -66,6 +68,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         schedule=schedule,
         test=item.nodeid,
         test_id=identify(item).node_id,
+        run_id=_run_id(config),
         has_user_code=runs_user_code(item.session),
         named=is_selected_by_name(config, item.name.partition("[")[0]),
         settings=settings.checked_settings(item.session),
@@ -74,6 +77,12 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         use_consent=partial(use_consent, config, item.nodeid) if is_preview else None,
         unsupported_command=partial(unsupported_command, config),
     )
+
+
+def _run_id(config: pytest.Config) -> str:
+    """Return the ID of this pytest run, which all workers of pytest-xdist share."""
+    shared_id = getattr(config, "workerinput", {}).get("testrunuid")
+    return config.stash.setdefault(_RUN_ID, shared_id or uuid4().hex)
 
 
 def named_options(item: pytest.Item, site: str, namesakes: Iterable[pytest.Item]) -> DrillOptions:

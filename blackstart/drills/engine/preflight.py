@@ -104,6 +104,7 @@ def begin_entry(
     """Return the data of a journal's first entry. A real site must be locked."""
     optional: dict[str, Any] = {
         "test_id": options.test_id,
+        "run_id": options.run_id,
         "user_code": options.has_user_code,
         "unattended": options.unattended,
         "unwatched": not (options.watched or options.unattended),

@@ -96,6 +96,7 @@ class DrillOptions:
     - ``directory``: where this drill's files go; ``drills`` is its parent.
     - ``scenario``: the name under which the site's record has the test.
     - ``test``: pytest's node ID; ``test_id`` is the one within the project.
+    - ``run_id``: identifies the pytest run, and is the same for all of its drills.
     - ``has_user_code``: the run has a test, fixture or hook that the user wrote.
     - ``environment``: a description of the machines, for reports.
     - ``waive``: the user's reason for overriding each waived guard.
@@ -145,6 +146,7 @@ class DrillOptions:
     has_user_code: bool = False
     has_record: Callable[[], bool] = lambda: True
     unsupported_command: Callable[[], Exception | None] = lambda: None
+    run_id: str = ""
 
 
 def unused_path(directory: Path) -> Path:

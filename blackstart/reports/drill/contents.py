@@ -22,6 +22,7 @@ from blackstart.reports.drill.allure_results import drill_of, results_in
 from blackstart.reports.drill.budget import TimeBudget, applied_budget
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import DrillHighlights, key_points_of, recovery_s
+from blackstart.reports.drill.latest_run import drills_of_latest_run
 from blackstart.reports.drill.memory_curve import MemoryCurve, memory_curve_of
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import describe_origin, rows_of_drill
@@ -94,7 +95,7 @@ class ReportContents:
     - ``results``: pytest's Allure results.
     - ``drills``: the latest results and runs, and any drill that is unreadable or left a fault.
     - ``earlier``: all other drills.
-    - ``latest_run``: those of ``drills`` that the last command ran.
+    - ``latest_run``: those of ``drills`` that the latest pytest run has left.
     - ``stored``: every readable drill, by directory.
     - ``forecasts``: the files with each site's latest power forecast.
     - ``survival``: what each site's services have survived in all of its real drills.
@@ -123,24 +124,22 @@ def load_report_contents(
 ) -> ReportContents:
     """Read the Allure results and the stored drills of one kind: real, twin or simulated.
 
-    The latest run has the drills of ``results``, or those that began at the Unix time ``since`` or
-    later. The report reviews their sites or, without such drills, all sites. A simulation is not
-    compared with earlier ones, because each may simulate other failures.
+    If ``results`` has drills, or some began at the Unix time ``since`` or later, the report reviews
+    the sites of the latest run; otherwise it reviews all sites. A simulation is not compared with
+    earlier ones, because each may simulate other failures.
     """
     given = results_in(results)
     ended = {name: result for result in given if (name := drill_of(result)) is not None}
     kind, every = _read_drills(drills, ended, since)
     stored = {path: drill for path, drill in every.items() if isinstance(drill, StoredDrill)}
-    run = _drills_of_run(stored, ended, since)
-    newest = [path for path, drill in stored.items() if not drill.plan_only][-1:]
-    if run and newest and newest[0].name > run[-1].name:  # pytest died, or wrote no results
-        run = [*run, *newest] if stored[newest[0]].attempt.verdict is Verdict.UNPROVEN else newest
-    reviewed = run if run and kind is SiteKind.SIMULATED else stored
+    reported = _reported_drills(stored, ended, since)
+    run = drills_of_latest_run(stored, reported)
+    reviewed = run if reported and kind is SiteKind.SIMULATED else stored
     sites = [
         review_real_site(site, stored, read_status)
         if kind is SiteKind.REAL
         else review_drills(site, (stored[path] for path in reviewed))
-        for site in dict.fromkeys(stored[path].site for path in run or stored)
+        for site in dict.fromkeys(stored[path].site for path in (run if reported else stored))
     ]
     current = {attempt.drill: attempt for site in sites for attempt in _current_drills(site)}
     shown = {
@@ -148,6 +147,7 @@ def load_report_contents(
         for path in every
         if path.name in current or path in run or path not in stored
     }
+    damaged = [path for path in every if run and path not in stored and path > run[0]]
     names = {path.name for path in every}
     others = [result for result in given if drill_of(result) not in names]
     tests = [test for test in map(_parse_test_result, others) if test is not None]
@@ -165,7 +165,7 @@ def load_report_contents(
         skipped=len(others) - len(tests),
         kind=kind,
         sites=sites,
-        latest_run=[shown[path] for path in run or newest if path in shown],
+        latest_run=[shown[path] for path in (*run, *damaged)],
         stored=stored,
         forecasts=[own for own in saved_forecast_files(drills) if not sites or own.stem in powered],
         survival=[
@@ -187,10 +187,10 @@ def _read_drills(
         ]
     except JournalError:
         return SiteKind.REAL, {}
-    return max(kinds, key=lambda own: (bool(_drills_of_run(own[1], names, since)), bool(own[1])))
+    return max(kinds, key=lambda own: (bool(_reported_drills(own[1], names, since)), bool(own[1])))
 
 
-def _drills_of_run(
+def _reported_drills(
     stored: Mapping[Path, StoredDrill | Exception], names: Collection[str], since: float
 ) -> list[Path]:
     return [

@@ -189,8 +189,9 @@ def _add_latest_run(body: Element, contents: ReportContents) -> None:
     if not contents.latest_run:
         return
     counts = count_verdicts("drill", [drill.verdict for drill in contents.latest_run])
-    first, *others = (contents.stored[drill.directory] for drill in contents.latest_run)
-    line = SubElement(body, "p")
+    first = contents.stored[contents.latest_run[0].directory]
+    others = contents.latest_run[1:]
+    line = SubElement(body, "p", {"class": "latest-run"})
     line.text = f"Latest run, {format_minute(first.attempt.started)}: "
     word = SubElement(line, "b", {"class": counts.verdict.value})
     word.text = "REFUSED" if first.attempt.refused and not others else counts.word

@@ -126,6 +126,7 @@ class DrillSummary(SummaryRecord):
     Attributes:
         scenario: The test's name or, if the site's record has another test of that name, its ID.
         test: The node ID that pytest gave the test; ``test_id`` is the one within the project.
+        run_id: The ID that all drills of one pytest run share.
         started: The start time, in ISO 8601 and UTC.
         complete: Whether the drill and its test ran to their end.
         awaits_test: Whether the block has ended, but the test is still running or was killed.
@@ -200,6 +201,7 @@ class DrillSummary(SummaryRecord):
     memory: MemoryPressureImpact | None = None
     monitors: MonitoringComparison | None = None
     test_id: str = Field(default="", exclude_if=not_)
+    run_id: str = Field(default="", exclude_if=not_)
     awaits_test: bool = Field(default=False, exclude_if=not_)
     not_run: str = Field(default="", exclude_if=not_)
     several: MultiDrillResult | None = Field(default=None, exclude_if=not_)
@@ -347,6 +349,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         scenario=begin.data["scenario"],
         test=begin.data.get("test", begin.data["scenario"]),
         test_id=begin.data.get("test_id", ""),
+        run_id=begin.data.get("run_id", ""),
         awaits_test=recorded.end_entry is None and bool(recorded.journal.of(JUDGED)),
         not_run=recorded.first_entry_data("drill.end").get("not_run", ""),
         several=MultiDrillResult.model_validate(several[-1].data) if several else None,

@@ -389,6 +389,7 @@ class StoredDrill(Record):
     nodes_down: tuple[str, ...]
     score: ForecastScore | None
     identity: ScenarioId | None = None
+    run_id: str = ""
 
 
 def read_stored_drill(directory: Path) -> StoredDrill:
@@ -410,6 +411,7 @@ def read_stored_drill(directory: Path) -> StoredDrill:
         nodes_down=tuple(probe.subject.removeprefix(NODE) for probe in down),
         score=summary.score,
         identity=summary.identity,
+        run_id=summary.run_id,
     )
 
 

@@ -251,6 +251,10 @@ class StoredSiteStatus:
                 yield StatusHeadline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
             elif line.verdict is UNPROVEN:
                 text = f"{title} has no result"
+                if line.newest_drill.refused:
+                    text = f"{title}: the latest run was refused"
+                elif line.last_passed_at:
+                    text = f"{title}: the latest run was unproven"
                 yield StatusHeadline(
                     UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True
                 )

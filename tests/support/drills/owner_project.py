@@ -157,7 +157,7 @@ class OwnerProject:
         entries = read_directory(directory).journal.entries
         for name in ("journal.jsonl", "summary.json"):
             (directory / name).unlink()
-        for key in ("format", "test_id", "user_code"):
+        for key in ("format", "test_id", "run_id", "user_code"):
             del entries[0].data[key]
         entries[0].data.update(changes)
         clock = SimpleNamespace()
