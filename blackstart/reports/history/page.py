@@ -50,6 +50,7 @@ from blackstart.reports.history.verifications import VerifyRunRecord
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.survival import page as survival_page
 from blackstart.reports.survival.collect import survival_of_site
+from blackstart.reports.survival.model import ServiceSurvivalTable
 from blackstart.reports.titles import drill_title, operation_title
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.web import (
@@ -106,10 +107,11 @@ def page(sites: Sequence[StoredSiteStatus], now: datetime) -> str:
             _add_host_tile(tiles, host)
         _add_findings_section(section, site)
         _add_clusters_section(section, site)
-        _add_services_section(section, site)
+        survival = ServiceSurvivalTable(site=site.inventory.site)
         if site.history.lines:
             survival = survival_of_site(site.inventory, site.drills, site.today)
-            survival_page.add_survival(section, survival)
+        _add_services_section(section, site, survival)
+        survival_page.add_survival(section, survival)
         _add_history_section(section, site)
         _add_appendix(section, site)
     paragraph(SubElement(body, "footer"), LEGEND, "faint")
@@ -188,10 +190,12 @@ def _add_clusters_section(parent: Element, site: StoredSiteStatus) -> None:
     paragraph(parent, f"As of {format_minute(site.last.taken_at)}, one host at a time.", "faint")
 
 
-def _add_services_section(parent: Element, site: StoredSiteStatus) -> None:
+def _add_services_section(
+    parent: Element, site: StoredSiteStatus, survival: ServiceSurvivalTable
+) -> None:
     """List each host's services. Among several hosts, those without a problem are folded."""
     names = dict.fromkeys((*site.inventory.nodes, *site.inventory.guests, site.inventory.site))
-    hosts = {name: rows for name in names if (rows := service_rows(site, name))}
+    hosts = {name: rows for name in names if (rows := service_rows(site, name, survival))}
     if hosts:
         _add_element(parent, "h2", text="Services")
     for host, rows in hosts.items():

@@ -6,16 +6,31 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from blackstart.model.results.finding import CAME_BACK, SERVICE_ANSWERS, Finding, Severity
+from blackstart.model.results.finding import (
+    CAME_BACK,
+    SERVICE_ANSWERS,
+    Finding,
+    FindingOrigin,
+    Severity,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.history.hosts import WORST_FIRST, VerificationMethod
 from blackstart.reports.history.status import StoredSiteStatus
+from blackstart.reports.survival.model import (
+    FailureState,
+    ServiceDrillResult,
+    ServiceOutcome,
+    ServiceSurvivalRow,
+    ServiceSurvivalTable,
+)
+from blackstart.reports.titles import fault_title
 
-PROOFS = {
-    VerificationMethod.DRILL: "came back in a drill",
-    VerificationMethod.REBOOT: "came back from a reboot",
-    VerificationMethod.TWIN: "ran in a twin",
+FAILURES = {
+    FailureState.OPEN: (Verdict.FAIL, "failed a drill"),
+    FailureState.ACCEPTED: (Verdict.UNPROVEN, "has an accepted finding"),
+    FailureState.REPAIRED: (Verdict.UNPROVEN, "repaired, awaits its retest"),
 }
+CAME_BACK_IN_DRILL = (ServiceOutcome.RECOVERED, ServiceOutcome.SURVIVED)
 _ROUNDING = timedelta(seconds=1)
 """The time of a twin's run is stored in whole seconds."""
 
@@ -30,18 +45,28 @@ class ServiceStatusRow:
     at: datetime | None
 
 
-def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceStatusRow]:
-    """Return a host's services, the worst first."""
+def service_rows(
+    site: StoredSiteStatus, host: str, survival: ServiceSurvivalTable
+) -> list[ServiceStatusRow]:
+    """Return a host's services, the worst first. Their results in drills come from ``survival``."""
     wrong = [
         it
         for it in site.findings
         if it.target == host and it.verdict is not Verdict.PASS and it.severity is Severity.CRITICAL
+        if it.origin is not FindingOrigin.DRILL or it.services
     ]
     at = site.book.verified
-    rows = {
-        name: _running_row(site, host, name, since, wrong)
-        for name, since in site.services.get(host, {}).items()
+    drilled = {
+        row.local_name: row for row in (*survival.unlisted, *survival.rows) if row.host == host
     }
+    rows = {}
+    for name in site.services.get(host, {}):
+        problems = (_finding_row(site, host, name, wrong), _drill_problem_row(drilled.get(name)))
+        problem = min(filter(None, problems), key=_worst_first, default=None)
+        rows[name] = problem or _proof_row(site, host, name, drilled.get(name))
+    for row in survival.rows:
+        if row.host == host and (problem := _drill_problem_row(row)):
+            rows.setdefault(problem.name, problem)
     vanished = {
         it.key[1:] for it in site.book.open_findings if it.details.vanished and it.details.running
     }
@@ -54,15 +79,17 @@ def service_rows(site: StoredSiteStatus, host: str) -> list[ServiceStatusRow]:
                 for name in it.items
                 if name in rows or name.endswith(".service") or not has_row
             }
-    return sorted(
-        [*_declared_rows(site, host), *rows.values()], key=lambda it: WORST_FIRST.index(it.verdict)
-    )
+    return sorted([*_declared_rows(site, host), *rows.values()], key=_worst_first)
 
 
-def _running_row(
-    site: StoredSiteStatus, host: str, name: str, since: datetime, wrong: list[Finding]
-) -> ServiceStatusRow:
-    """Return a service's problem, or the strongest test that it was already running for."""
+def _worst_first(row: ServiceStatusRow) -> int:
+    return WORST_FIRST.index(row.verdict)
+
+
+def _finding_row(
+    site: StoredSiteStatus, host: str, name: str, wrong: list[Finding]
+) -> ServiceStatusRow | None:
+    """Return the problem of a service that the host's findings name, if there is one."""
     at, own = site.book.verified, [it for it in wrong if name in it.affected]
     if blockers := [it for it in own if it in site.blockers]:
         is_now = any(it.check == CAME_BACK for it in blockers)
@@ -73,18 +100,52 @@ def _running_row(
         return ServiceStatusRow(name, Verdict.UNPROVEN, "has an accepted finding", at)
     if own or any(it.because and it.because.name == host for it in wrong):
         return ServiceStatusRow(name, Verdict.UNPROVEN, "could not be checked", at)
-    results = next((it.results for it in site.hosts if it.name == host), {})
-    passed = {method: it.at for method, it in results.items() if it.verdict is Verdict.PASS}
-    passed.pop(VerificationMethod.REBOOT, None)
+    return None
+
+
+def _drill_problem_row(row: ServiceSurvivalRow | None) -> ServiceStatusRow | None:
+    """Return a service's worst failure that is not closed, or an unproven drill of the service."""
+    if row is None:
+        return None
+    problems = []
+    for fault, results in row.results.items():
+        for result in results:
+            if result.finding in FAILURES:
+                verdict, text = FAILURES[result.finding]
+            elif result is results[0] and result.is_target and _is_unproven(result):
+                verdict, text = Verdict.UNPROVEN, "unproven in a drill"
+            else:
+                continue
+            text = f"{text} ({fault_title(fault)})"
+            problems.append(ServiceStatusRow(row.local_name, verdict, text, result.started))
+    return min(problems, key=_worst_first, default=None)
+
+
+def _is_unproven(result: ServiceDrillResult) -> bool:
+    return result.outcome is ServiceOutcome.UNPROVEN
+
+
+def _proof_row(
+    site: StoredSiteStatus, host: str, name: str, drilled: ServiceSurvivalRow | None
+) -> ServiceStatusRow:
+    """Return the strongest evidence that a running service comes back from a boot."""
+    reboots = drilled.reboots if drilled else ()
+    if passed := [result.started for result in reboots if result.outcome in CAME_BACK_IN_DRILL]:
+        return ServiceStatusRow(name, Verdict.PASS, "came back in a drill", max(passed))
+    since = site.services[host][name]
     clean = (it for it in site.book.boots if (it.host, it.verdict) == (host, Verdict.PASS))
-    if boots := [it.at for it in clean if name not in it.started_later]:
-        passed[VerificationMethod.REBOOT] = max(boots)
-    for method, text in PROOFS.items():
-        if method in passed and since <= passed[method] + _ROUNDING * (
-            method is VerificationMethod.TWIN
-        ):
-            return ServiceStatusRow(name, Verdict.PASS, text, passed[method])
-    return ServiceStatusRow(name, Verdict.PASS, "running; checks only", at)
+    if boots := [boot.at for boot in clean if name not in boot.started_later and since <= boot.at]:
+        return ServiceStatusRow(name, Verdict.PASS, "came back from a reboot", max(boots))
+    results = next((it.results for it in site.hosts if it.name == host), {})
+    twin = results.get(VerificationMethod.TWIN)
+    if twin and twin.verdict is Verdict.PASS and since <= twin.at + _ROUNDING:
+        return ServiceStatusRow(name, Verdict.PASS, "ran in a twin", twin.at)
+    if unproven := next(filter(_is_unproven, reboots), None):
+        return ServiceStatusRow(name, Verdict.UNPROVEN, unproven.cause, unproven.started)
+    is_node = host in site.inventory.nodes
+    if not (VerificationMethod.CHECKS in results if is_node else site.verified.runs):
+        return ServiceStatusRow(name, Verdict.UNPROVEN, "running; not verified yet", None)
+    return ServiceStatusRow(name, Verdict.PASS, "running; checks only", site.book.verified)
 
 
 def _declared_rows(site: StoredSiteStatus, host: str) -> Iterator[ServiceStatusRow]:

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
 from pathlib import Path
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, PerDrillResultCache
-from blackstart.errors import JournalError
+from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.errors import BlackstartError, JournalError
 from blackstart.model.faults.table import faults, kind_of
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of
 from blackstart.model.results.verdict import Verdict
@@ -20,8 +21,10 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.summary import stored_summary
+from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.survival.affected import FaultScope
 from blackstart.reports.survival.changes import describe_change
+from blackstart.reports.survival.failures import DrillFindings
 from blackstart.reports.survival.machines import (
     ObservedMachine,
     machines_of_drill,
@@ -30,6 +33,7 @@ from blackstart.reports.survival.machines import (
 from blackstart.reports.survival.model import (
     MEMORY,
     OOM_KILL,
+    FailureState,
     ServiceDrillResult,
     ServiceId,
     ServiceOutcome,
@@ -60,16 +64,14 @@ _Stored = tuple[Path, _DrillFilter]
 
 def survival_of_site(inventory: Inventory, drills: Path, today: date) -> ServiceSurvivalTable:
     """Return the table of an inventory's site. An unreadable drill proves nothing in it."""
-    stored = _stored_drills(drills, inventory.site)
-    return _build(inventory.site, stored, site_path(VERIFIED), inventory, today)
+    return _build(inventory.site, drills, site_path(VERIFIED), inventory, today)
 
 
 def survival_of_drills(
     site: str, drills: Path, today: date, inventory: Inventory | None = None
 ) -> ServiceSurvivalTable:
     """Return the table of a site whose record is beside ``drills``, even without its inventory."""
-    stored = _stored_drills(drills, site)
-    return _build(site, stored, drills.absolute().parent / VERIFIED.name, inventory, today)
+    return _build(site, drills, drills.absolute().parent / VERIFIED.name, inventory, today)
 
 
 def _stored_drills(drills: Path, site: str) -> list[_Stored]:
@@ -82,9 +84,15 @@ def _stored_drills(drills: Path, site: str) -> list[_Stored]:
 
 
 def _build(
-    site: str, stored: Sequence[_Stored], verified: Path, inventory: Inventory | None, today: date
+    site: str, directory: Path, verified: Path, inventory: Inventory | None, today: date
 ) -> ServiceSurvivalTable:
-    drills = [drill for path in _distinct(stored) if (drill := _read_outcomes(path))]
+    stored = _stored_drills(directory, site)
+    store = FindingStore(site=site)
+    with suppress(BlackstartError, OSError):  # the site's status reports it
+        store = load_current_findings(directory, site, inventory)
+    findings = DrillFindings(store, inventory, today)
+    failed = findings.failed_later
+    drills = [drill for path in _distinct(stored) if (drill := _read_outcomes(path, failed))]
     states = [drill.reach.machines for drill in drills]
     if stored and not (drills and drills[-1].directory == stored[-1][0]):
         states.append(machines_of_drill(stored[-1][0]))
@@ -96,7 +104,7 @@ def _build(
 
     subjects = subjects_of(inventory) if inventory else _latest_subjects(stored)
     current = dict(_current_machines(latest, subjects))
-    results = _results_by_service(drills, states)
+    results = _results_by_service(drills, states, findings)
     services = {ServiceId(host, name) for host in current for name in current[host].services}
     services |= {service for subject in subjects if (service := declared_service(subject))}
     services |= {
@@ -104,27 +112,32 @@ def _build(
         for service in _notable_services(drills, results)
         if service.host in current and current[service.host].has(service.name)
     }
+    services |= {service for service, cells in results.items() if _needs_attention(cells)}
     columns = {drill.reach.column for drill in drills}
     columns |= set(_consented_columns(inventory, today)) if inventory else set()
     order = list(faults())
     order.insert(order.index(MEMORY) + 1, OOM_KILL)
+
+    def row_of(service: ServiceId) -> ServiceSurvivalRow:
+        machine = latest.get(service.host)
+        return ServiceSurvivalRow(
+            host=service.host,
+            service=service.name,
+            results=results.get(service, {}),
+            provider=find_provider(service, current, inventory),
+            local_name=machine.local_name(service.name) if machine else service.name,
+        )
+
     return ServiceSurvivalTable(
         site=site,
         faults=(*(name for name in order if name in columns), *sorted(columns - {*order})),
-        rows=tuple(
-            ServiceSurvivalRow(
-                host=service.host,
-                service=service.name,
-                results=results.get(service, {}),
-                provider=find_provider(service, current, inventory),
-            )
-            for service in sorted(services)
-        ),
+        rows=tuple(map(row_of, sorted(services))),
+        unlisted=tuple(map(row_of, sorted(results.keys() - services))),
     )
 
 
 def _distinct(stored: Sequence[_Stored]) -> list[Path]:
-    """Return the drills that passed or failed, without those that a later one has repeated.
+    """Return the drills that show something, without those that a later one has repeated.
 
     Reading a drill's host states takes far longer than reading its summary.
     """
@@ -140,8 +153,14 @@ def _read_selection(directory: Path) -> _DrillFilter:
     summary = stored_summary(directory)
     judgements = (item for item in summary.invariants if item.verdict is not Verdict.PASS)
     rows = (row for host in summary.hosts for row in host.rows)
+    plans = (
+        entry.data["plan"] for entry in journal.read(directory / journal.FILE_NAME).of(PLANNED)
+    )
+    scopes = (FaultScope(plan, summary.strength, {}) for plan in plans)
     outcome = (
         summary.scenario,
+        summary.verdict,
+        [(scope.column, scope.broken) for scope in scopes],
         summary.targets,
         summary.strength.describe(),
         sorted({(item.name, item.target, item.verdict) for item in judgements}),
@@ -152,27 +171,28 @@ def _read_selection(directory: Path) -> _DrillFilter:
             if host.coverage
         },
     )
-    shows_nothing = summary.verdict is Verdict.UNPROVEN or kind_of(summary.fault).beside
     return _DrillFilter(
         site=summary.site,
         started=summary.started,
         has_real_fault=summary.kind is SiteKind.REAL and summary.marks.injected_at is not None,
-        outcome="" if shows_nothing else json.dumps(outcome, sort_keys=True),
+        outcome="" if kind_of(summary.fault).beside else json.dumps(outcome, sort_keys=True),
     )
 
 
 _SELECTIONS = PerDrillResultCache("survival", _DrillFilter, _read_selection)
 
 
-def _read_outcomes(directory: Path) -> DrillOutcomes | None:
+def _read_outcomes(directory: Path, failed_boots: Collection[str]) -> DrillOutcomes | None:
     with suppress(*READ_ERRORS):
         summary = stored_summary(directory)
         entries = journal.read(directory / journal.FILE_NAME)
-        plan, *later = (entry.data["plan"] for entry in entries.of("fault.planned"))
+        plan, *later = (entry.data["plan"] for entry in entries.of(PLANNED))
         then = tuple(dict.fromkeys(f"{item['fault']} of {item['target']}" for item in later))
         reach = FaultScope(plan, summary.strength, machines_of_drill(directory))
         healed_at = next((entry.at for entry in entries.of("fault.healed")), 0.0)
-        return DrillOutcomes(directory, summary, reach, read_subjects(directory), then, healed_at)
+        has_failed_later = summary.verdict is not Verdict.FAIL and summary.id in failed_boots
+        subjects = read_subjects(directory)
+        return DrillOutcomes(directory, summary, reach, subjects, then, healed_at, has_failed_later)
     return None
 
 
@@ -194,46 +214,66 @@ def _current_machines(
 
 
 def _results_by_service(
-    drills: Sequence[DrillOutcomes], states: Sequence[Mapping[str, ObservedMachine]]
+    drills: Sequence[DrillOutcomes],
+    states: Sequence[Mapping[str, ObservedMachine]],
+    findings: DrillFindings,
 ) -> dict[ServiceId, dict[str, tuple[ServiceDrillResult, ...]]]:
     """Return each service's results by column. ``states`` begins with those of the ``drills``.
 
     Once a scenario has concerned a service, its later runs do too: a client that failed in one run
-    may have had no open connection before the next.
+    may have had no open connection before the next. A result is unproven only until its drill is
+    repeated.
     """
-    series: dict[tuple[ServiceId, str, str], list[int]] = defaultdict(list)
+    newest = {
+        (drill.summary.scenario, drill.reach.column, drill.targets): drill for drill in drills
+    }
+    series: dict[tuple[ServiceId, str, str, str], list[int]] = defaultdict(list)
     for index, drill in enumerate(drills):
-        for service in drill.outcomes:
-            key = service, drill.reach.column, drill.summary.scenario
+        is_repeated = newest[drill.summary.scenario, drill.reach.column, drill.targets] is not drill
+        for service, (outcome, _) in drill.outcomes.items():
+            key = (
+                service,
+                drill.reach.column,
+                drill.summary.scenario,
+                drill.reach.target_for(service),
+            )
+            if is_repeated and outcome is ServiceOutcome.UNPROVEN:
+                continue
             if key in series or drill.concerns(service):
-                series[key] = [*_still_valid(drills, series[key], drill, service), index]
+                series[key] = [
+                    old for old in series[key] if _outlasts(drills[old], drill, service, findings)
+                ]
+                series[key].append(index)
     cells: dict[ServiceId, dict[str, list[ServiceDrillResult]]] = defaultdict(
         lambda: defaultdict(list)
     )
-    for (service, column, _), indexes in series.items():
+    for (service, column, *_), indexes in series.items():
         for index in indexes:
-            changed = _first_change(service, states[index:])
+            update: dict[str, object] = {"changed": _first_change(service, states[index:])}
             result = drills[index].result_for(service)
-            cells[service][column].append(result.model_copy(update={"changed": changed}))
+            if result.outcome is ServiceOutcome.FAILED:
+                if findings.is_disproved(drills[index]):
+                    continue
+                update["finding"] = findings.state_of(drills[index], service)
+            cells[service][column].append(result.model_copy(update=update))
     return {
         service: {column: tuple(sorted(cell, key=importance)) for column, cell in own.items()}
         for service, own in cells.items()
     }
 
 
-def _still_valid(
-    drills: Sequence[DrillOutcomes],
-    earlier: Sequence[int],
-    later: DrillOutcomes,
-    service: ServiceId,
-) -> Iterator[int]:
-    """Yield the earlier results that are stronger than a later one and not refuted by it."""
-    has_failed = later.outcomes[service][0] is ServiceOutcome.FAILED
-    for index in earlier:
-        drill = drills[index]
-        is_refuted = has_failed and drill.outcomes[service][0] is not ServiceOutcome.FAILED
-        if not (is_refuted or later.summary.strength.covers(drill.summary.strength)):
-            yield index
+def _outlasts(
+    earlier: DrillOutcomes, later: DrillOutcomes, service: ServiceId, findings: DrillFindings
+) -> bool:
+    """Return whether a service's result still counts after a later drill of the same scenario."""
+    old, new = earlier.outcomes[service][0], later.outcomes[service][0]
+    if new is ServiceOutcome.UNPROVEN:
+        return True
+    if old is not ServiceOutcome.FAILED and new is ServiceOutcome.FAILED:
+        return False
+    if findings.open_ids(earlier, service) - findings.open_ids(later, service):
+        return True
+    return not later.summary.strength.covers(earlier.summary.strength)
 
 
 def _first_change(service: ServiceId, states: Sequence[Mapping[str, ObservedMachine]]) -> str:
@@ -255,6 +295,12 @@ def _notable_services(
     for service, cells in results.items():
         if any(cell[0].outcome is ServiceOutcome.FAILED for cell in cells.values()):
             yield service
+
+
+def _needs_attention(cells: Mapping[str, Sequence[ServiceDrillResult]]) -> bool:
+    """Return whether a finding keeps a row in the table, even if its service is unknown or gone."""
+    states = {result.finding for cell in cells.values() for result in cell}
+    return not states <= {None, FailureState.CLOSED}
 
 
 def _consented_columns(inventory: Inventory, today: date) -> Iterator[str]:

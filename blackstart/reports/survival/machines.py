@@ -96,6 +96,12 @@ class ObservedMachine:
         units = self.state.units.value
         return name in self.units or (units is not None and units.is_installed(name))
 
+    def local_name(self, service: str) -> str:
+        """Return the name by which the machine and its findings know a unit or container."""
+        containers = (self.state.engines.value or {}) | (self.state.containers.value or {})
+        container = containers.get(service.removeprefix(CONTAINER))
+        return container.name if container and service.startswith(CONTAINER) else service
+
     def container_named(self, name: str) -> str:
         """Return the service for a container's name, which differs from its key with Compose."""
         containers = (self.state.containers.value or {}) | (self.state.engines.value or {})

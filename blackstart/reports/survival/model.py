@@ -15,7 +15,10 @@ NOT_TRIED = "not tried"
 
 
 class ServiceId(NamedTuple):
-    """A unit, ``container KEY``, ``guest NAME`` or a declared subject such as ``dns/ns1``."""
+    """A unit, ``container KEY``, ``guest NAME`` or a declared subject such as ``dns/ns1``.
+
+    ``host NAME`` and ``site NAME`` stand for the target of a fault that is not on one service.
+    """
 
     host: str
     name: str
@@ -25,14 +28,25 @@ class ServiceOutcome(StrEnum):
     """What became of a service in one drill, from worst to best.
 
     A service has ``SURVIVED`` if it worked afterwards, but its outage was not measured. A
-    ``TOLERATED`` one lost something that the inventory's ``tolerate:`` covers.
+    ``TOLERATED`` one lost something that the inventory's ``tolerate:`` covers. It is ``UNPROVEN``
+    if the drill was unproven, ended early, or had a failure that may have been this service's.
     """
 
     FAILED = "fail"
     TOLERATED = "tolerated"
+    UNPROVEN = "unproven"
     RECOVERED = "recovered"
     SURVIVED = "survived"
     STAYED_UP = "stayed up"
+
+
+class FailureState(StrEnum):
+    """The state of the findings of a service's failure, from worst to best."""
+
+    OPEN = "open"
+    ACCEPTED = "accepted"
+    REPAIRED = "repaired"
+    CLOSED = "closed"
 
 
 class ServiceDrillResult(Record):
@@ -43,6 +57,10 @@ class ServiceDrillResult(Record):
         target: What the fault was applied to, unless that is the service or its host.
         notes: What else distinguishes the drill, such as its later faults.
         changed: What has changed in the service since, which makes the result old.
+        is_target: Whether the fault was applied to this very service.
+        is_boot: Whether the fault took the service's host down.
+        cause: Why a target has failed, or why the result is unproven.
+        finding: The state of a failure's findings.
     """
 
     outcome: ServiceOutcome
@@ -54,6 +72,10 @@ class ServiceDrillResult(Record):
     target: str = ""
     notes: tuple[str, ...] = ()
     changed: str = ""
+    is_target: bool = False
+    is_boot: bool = False
+    cause: str = ""
+    finding: FailureState | None = None
 
     def as_json(self) -> dict[str, Any]:
         """Return the result as plain data, with the strength in seconds, percent or names."""
@@ -78,6 +100,7 @@ class ServiceSurvivalRow(Record):
     Attributes:
         provider: For a declared subject, the unit or container that listens on its port.
         subjects: In a combined row, the declared subjects whose results it includes.
+        local_name: The name by which its host knows it, if it is a unit or container.
     """
 
     host: str
@@ -85,6 +108,12 @@ class ServiceSurvivalRow(Record):
     results: dict[str, tuple[ServiceDrillResult, ...]]
     provider: ServiceId | None = None
     subjects: tuple[str, ...] = ()
+    local_name: str = ""
+
+    @property
+    def reboots(self) -> tuple[ServiceDrillResult, ...]:
+        """The results of the drills that took the service's host down."""
+        return tuple(result for cell in self.results.values() for result in cell if result.is_boot)
 
     @property
     def has_failure(self) -> bool:
@@ -93,11 +122,15 @@ class ServiceSurvivalRow(Record):
 
 
 class ServiceSurvivalTable(Record):
-    """What the services of a site have survived. ``faults`` are the columns."""
+    """What the services of a site have survived. ``faults`` are the columns.
+
+    ``unlisted`` has the results that the table omits, such as those of the operating system.
+    """
 
     site: str
     faults: tuple[str, ...] = ()
     rows: tuple[ServiceSurvivalRow, ...] = ()
+    unlisted: tuple[ServiceSurvivalRow, ...] = ()
 
     @property
     def is_empty(self) -> bool:

@@ -11,13 +11,14 @@ from pathlib import Path
 from blackstart.drills.invariants import came_back
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.observe.hoststate.comparison import display_name
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.survival.affected import FaultScope
 from blackstart.reports.survival.machines import CONTAINER, GUEST, ObservedMachine
 from blackstart.reports.survival.model import ServiceDrillResult, ServiceId, ServiceOutcome
+from blackstart.reports.survival.targets import describe_failure, failures_of_target, fault_targets
 
 _CUT_SHORT = frozenset(
     {
@@ -55,11 +56,12 @@ def declared_service(subject: ProbeTargetTreeNode) -> ServiceId | None:
 
 @dataclass(frozen=True)
 class DrillOutcomes:
-    """The outcomes of a real drill that passed or failed.
+    """The outcomes of a real drill that injected a fault.
 
     Attributes:
         then: The faults that followed the first.
         waited_until: When the drill stopped waiting for the target to recover before the undo.
+        has_failed_later: Whether a later run has found a loss from the boot of a passed drill.
     """
 
     directory: Path
@@ -68,27 +70,50 @@ class DrillOutcomes:
     subjects: tuple[ProbeTargetTreeNode, ...]
     then: tuple[str, ...] = ()
     waited_until: float = 0.0
+    has_failed_later: bool = False
+
+    @cached_property
+    def targets(self) -> tuple[ServiceId, ...]:
+        """The services that the fault was applied to."""
+        return fault_targets(self.reach, self.subjects)
+
+    @cached_property
+    def target_failures(self) -> list[Judgement]:
+        """The failures that count against the ``targets``."""
+        has_failed = any(outcome is ServiceOutcome.FAILED for outcome, _ in self._measured.values())
+        return failures_of_target(self.summary, has_failed_service=has_failed)
 
     @cached_property
     def outcomes(self) -> Mapping[ServiceId, _Finding]:
         """The outcome and recovery time of each service that was judged, concerned or not."""
-        found = dict(self._declared_outcomes())
+        outcomes = dict(self._measured)
+        if not self._is_conclusive:
+            outcomes = dict.fromkeys((*outcomes, *self.targets), (ServiceOutcome.UNPROVEN, None))
+        elif self.summary.verdict is Verdict.PASS and not self.reach.broken:
+            outcomes.setdefault(self.targets[0], (ServiceOutcome.SURVIVED, None))
+        failed = [*self.targets] if self.target_failures or self.has_failed_later else []
+        if self.summary.verdict is Verdict.FAIL:
+            failed += (
+                service
+                for service, (outcome, _) in self._measured.items()
+                if outcome is ServiceOutcome.FAILED
+            )
+        return outcomes | dict.fromkeys(failed, (ServiceOutcome.FAILED, None))
+
+    @cached_property
+    def _measured(self) -> Mapping[ServiceId, _Finding]:
+        """The outcomes that the probes and the hosts' states show, whatever the drill's verdict."""
+        outcomes = dict(self._declared_outcomes())
         for machine in self.reach.machines.values():
             for name, finding in self._outcomes_on(machine):
-                found.setdefault(ServiceId(machine.name, name), finding)
-        if self._is_conclusive:
-            return found
-        return {
-            key: finding for key, finding in found.items() if finding[0] is ServiceOutcome.FAILED
-        }
+                outcomes.setdefault(ServiceId(machine.name, name), finding)
+        return outcomes
 
     def concerns(self, service: ServiceId) -> bool:
         """Return whether a judged service was within the fault's reach, or showed an effect."""
-        unaffected = self.outcomes[service][0] in (
-            ServiceOutcome.STAYED_UP,
-            ServiceOutcome.SURVIVED,
-        )
-        return not unaffected or self.reach.concerns(service)
+        if service in self.targets or self.reach.concerns(service):
+            return True
+        return self._measured[service][0] not in (ServiceOutcome.STAYED_UP, ServiceOutcome.SURVIVED)
 
     def result_for(self, service: ServiceId) -> ServiceDrillResult:
         """Return the result of a judged service."""
@@ -106,10 +131,27 @@ class DrillOutcomes:
             recovery_s=recovery_s,
             target=self.reach.target_for(service),
             notes=notes,
+            is_target=service in self.targets,
+            is_boot=self._has_booted(service.host),
+            cause=self._cause_for(service, outcome),
         )
+
+    def _cause_for(self, service: ServiceId, outcome: ServiceOutcome) -> str:
+        if outcome is ServiceOutcome.FAILED and service in self.targets:
+            if self.has_failed_later:
+                return "a loss was found after the drill"
+            return "; ".join(dict.fromkeys(map(describe_failure, self.target_failures)))
+        if outcome is not ServiceOutcome.UNPROVEN:
+            return ""
+        if self.summary.verdict is Verdict.UNPROVEN:
+            return "the drill was unproven"
+        has_recovered = self._measured.get(service, (outcome,))[0] is ServiceOutcome.RECOVERED
+        return "came back, but the test failed" if has_recovered else "the test failed"
 
     @property
     def _is_conclusive(self) -> bool:
+        if self.summary.verdict is Verdict.UNPROVEN or self.has_failed_later:
+            return False
         names = {judgement.name for judgement in self.summary.invariants}
         # A service that runs again has not survived if it is the one that lost a workload's data.
         has_workload_failed = any(item.verdict is Verdict.FAIL for item in self.summary.workloads)
@@ -224,12 +266,13 @@ class DrillOutcomes:
             seconds = host.recovery_of(outage)
             return (ServiceOutcome.FAILED if seconds is None else ServiceOutcome.RECOVERED), seconds
         service = ServiceId(machine.name, name)
-        has_restarted = self.reach.is_shutdown and self._has_gone_down(machine.name)
-        if has_restarted or self.reach.is_broken(service):
+        if self._has_booted(machine.name) or self.reach.is_broken(service):
             return ServiceOutcome.SURVIVED, None
         return ServiceOutcome.STAYED_UP, None
 
-    def _has_gone_down(self, host: str) -> bool:
+    def _has_booted(self, host: str) -> bool:
+        if not self.reach.is_shutdown:
+            return False
         subjects = (f"node/{host}", f"guest/{host}")
         probes = [probe for probe in self.summary.probes if probe.subject in subjects]
         return any(probe.outage for probe in probes) if probes else host in self.reach.hosts

@@ -10,6 +10,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.reports.survival.model import (
     NOT_TRIED,
+    FailureState,
     ServiceDrillResult,
     ServiceOutcome,
     ServiceSurvivalRow,
@@ -23,7 +24,8 @@ TITLE = "What does each service survive?"
 LEGEND = (
     "A time is the recovery time, without the time for which the fault was held. A service counts "
     "as tried if it was the fault's target, ran on that host, or was seen to use it. An old result "
-    "is from before a recorded change of the service. Only drills on the real site count."
+    "is from before a recorded change of the service. A failed assertion or workload counts "
+    "against the fault's target. Only drills on the real site count."
 )
 UNFOLDED = 2
 """The number of results that a cell shows before it folds the rest."""
@@ -63,6 +65,7 @@ STYLE = """
 _TEXTS = {
     ServiceOutcome.FAILED: ("FAIL", "fail"),
     ServiceOutcome.TOLERATED: ("lost, tolerated", "unproven"),
+    ServiceOutcome.UNPROVEN: ("unproven", "unproven"),
     ServiceOutcome.SURVIVED: ("survived, not timed", "pass"),
     ServiceOutcome.STAYED_UP: ("stayed up", "pass"),
 }
@@ -141,6 +144,8 @@ def _add_result(line: Element, result: ServiceDrillResult) -> None:
         line.set("class", "old")
         SubElement(line, "span", {"class": "mark"}).text = "old"
     target = f"target: {result.target}" if result.target else ""
-    for detail in filter(None, (target, result.strength.describe(), *result.notes, result.changed)):
+    finding = "" if result.finding in (None, FailureState.OPEN) else f"finding {result.finding}"
+    details = (result.cause, finding, target, result.strength.describe(), *result.notes)
+    for detail in filter(None, (*details, result.changed)):
         SubElement(line, "small").text = detail
     SubElement(SubElement(line, "small"), "time").text = f"{result.started:%Y-%m-%d}"

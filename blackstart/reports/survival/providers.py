@@ -97,6 +97,6 @@ def _worst_of_each_drill(results: Iterable[ServiceDrillResult]) -> tuple[Service
             key=lambda result: (outcomes.index(result.outcome), -(result.recovery_s or 0.0)),
         )
         # The provider's result comes first. Only it knows the fault's target, and later changes.
-        outcome = {"outcome": worst.outcome, "recovery_s": worst.recovery_s}
+        outcome = worst.model_dump(include={"outcome", "recovery_s", "cause", "finding"})
         kept.append(first.model_copy(update=outcome))
     return tuple(sorted(kept, key=importance))

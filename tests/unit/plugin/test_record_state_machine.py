@@ -2,6 +2,8 @@
 
 import json
 import re
+from contextlib import chdir
+from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -10,16 +12,22 @@ from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
+from blackstart.cli.report import read_report_status
 from blackstart.drills.safety.guards.practised import NEEDED, count_watched_passes
+from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import drill_of
+from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.evidence.pack import verify_pack
 from blackstart.verify.automation.metrics import metrics
+from blackstart.verify.automation.publish import render_page
 from tests.support.drills.owner_project import STATUSES, OwnerProject
+from tests.support.reports.page_text import latest_run_of, service_states, survival_cells
 from tests.support.sites.inventories import small_site
 
 SCENARIOS = """
 def reach(point):
-    problem = os.environ["PROBLEM"] if point == os.environ["POINT"] else ""
+    is_chosen = os.environ["PYTEST_CURRENT_TEST"].startswith(os.environ["TEST"])
+    problem = os.environ["PROBLEM"] if is_chosen and point == os.environ["POINT"] else ""
     assert problem != "assert", "orders were lost"
     if problem == "pytest.fail":
         pytest.fail("orders were lost")
@@ -62,6 +70,7 @@ TESTS = [
 BEFORE_FAULT = ("setup", "before")
 SUBTEST = ("subtest",) if pytest.version_tuple >= (9,) else ()
 AFTER_FAULT = ("block", "invariant", *SUBTEST, "after", "teardown")
+WORST_FIRST = ("fail", "unproven", "pass")
 FAILURES = ("assert", "pytest.fail")
 CASES = [
     *((point, problem) for point in BEFORE_FAULT + AFTER_FAULT for problem in (*FAILURES, "error")),
@@ -72,7 +81,10 @@ CASES = [
 
 @seed(1)
 class OwnerTests(RuleBasedStateMachine):
-    """``runs`` has the test, the expected verdict and the drill of each run."""
+    """``runs`` has the test, the expected verdict and the drill of each test that has run.
+
+    ``latest`` has the expected verdicts of the latest run of pytest.
+    """
 
     def __init__(self):
         super().__init__()
@@ -81,6 +93,7 @@ class OwnerTests(RuleBasedStateMachine):
         for test in TESTS:
             self.project.write(SCENARIOS, test.partition("::")[0])
         self.runs = []
+        self.latest = []
 
     def teardown(self):
         self.scratch.cleanup()
@@ -95,8 +108,15 @@ class OwnerTests(RuleBasedStateMachine):
         is_failure = point in AFTER_FAULT and problem in FAILURES
         self.run(test, point, problem, "fail" if is_failure else "unproven")
 
+    @rule(test=st.sampled_from(TESTS[:2]), point=st.sampled_from(AFTER_FAULT))
+    def fails_before_another_passes(self, test, point):
+        run = self.project.run(test, TESTS[2], TEST=test, POINT=point, PROBLEM="assert")
+        self.latest = ["fail", "pass"]
+        self.runs += zip((test, TESTS[2]), self.latest, run.summaries, strict=True)
+
     def run(self, test, point, problem, expected):
-        run = self.project.run(test, POINT=point, PROBLEM=problem)
+        run = self.project.run(test, TEST=test, POINT=point, PROBLEM=problem)
+        self.latest = [expected]
         (summary,) = run.summaries
         self.runs.append((test, expected, summary))
         files = run.pack()
@@ -153,6 +173,36 @@ class OwnerTests(RuleBasedStateMachine):
             passes = count_watched_passes(project.drills, "lab", name, test_id=test)
             assert passes == min(verdicts.count("pass"), NEEDED)
 
+    @invariant()
+    def latest_run_has_the_worst_verdict_of_its_tests(self):
+        if not self.runs:
+            return
+        for results in (self.project.results, self.project.directory / "no-results"):
+            line = latest_run_of(self.render_report(results))
+            assert line.split()[0].lower() == min(self.latest, key=WORST_FIRST.index)
+            assert ("2 drills: 1 failed, 1 passed" in line) == (len(self.latest) == 2)
+
+    @invariant()
+    def no_service_is_greener_than_its_verdict(self):
+        injected = [(test, verdict) for test, verdict, drill in self.runs if not drill.not_run]
+        if not injected:
+            return
+        decided = {test: verdict for test, verdict in injected if verdict != "unproven"}
+        failed = {"host a1"} if "fail" in decided.values() else set()
+        with chdir(self.project.directory):
+            status = render_page([small_site()], self.project.drills)
+        states = service_states(status)
+        assert {name for name, (verdict, _) in states.items() if verdict == "fail"} == failed
+        for page in (status, self.render_report(self.project.results)):
+            cells = survival_cells(page)
+            assert {name for (name, _), text in cells.items() if text == "FAIL"} == failed
+            assert f": {len(failed)} with a failure" in page
+            assert (cells["guest dns1", "Reboot"] == "unproven") == (injected[-1][1] != "pass")
+
+    def render_report(self, results):
+        contents = load_report_contents(results, self.project.drills, 0, read_report_status)
+        return overview.page(contents, overview.AllureLinks(), datetime.now(UTC))
+
 
 TestOwnerTests = OwnerTests.TestCase
 TestOwnerTests.settings = settings(
@@ -174,3 +224,4 @@ def test_each_problem_outlasts_the_pass_of_a_namesake(case, request):
     for test in (TESTS[1], TESTS[0]):
         machine.passes(test)
         machine.each_test_has_its_own_record()
+        machine.no_service_is_greener_than_its_verdict()

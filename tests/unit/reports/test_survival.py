@@ -136,9 +136,8 @@ def test_victim_of_full_memory_that_the_undo_started_has_failed(site: StoredSite
     [
         {"begin": {TWIN_OF: "home"}},
         {"begin": {"simulated": True}},
-        {"extra": (Judgement(name="x", target="app", verdict=Verdict.UNPROVEN, reason="?"),)},
     ],
-    ids=["twin", "simulated", "unproven"],
+    ids=["twin", "simulated"],
 )
 def test_drill_without_real_proof_fills_no_cell(site: StoredSite, drill: dict[str, Any]) -> None:
     site.nas_outage(20, **drill)
@@ -148,7 +147,11 @@ def test_drill_without_real_proof_fills_no_cell(site: StoredSite, drill: dict[st
 def test_fault_that_ended_early_proves_only_its_failures(site: StoredSite) -> None:
     early = Judgement(name="dead-man", target="nas", verdict=Verdict.UNPROVEN, reason="fired")
     site.nas_outage(300, change=failing("shop"), extra=(early,))
-    assert outcomes(table_of(site), "nas-stop") == {"shop": "fail"}
+    assert outcomes(table_of(site), "nas-stop") == {
+        "shop": "fail",
+        "ledger": "unproven",
+        "nfs-server": "unproven",
+    }
 
 
 def test_host_that_could_not_be_compared_has_no_results(site: StoredSite) -> None:
