@@ -29,7 +29,7 @@ def drills_of_latest_run(
     return _consecutive_drills({path: stored[path] for path in candidates})
 
 
-def _consecutive_drills(stored: Mapping[Path, StoredDrill]) -> list[Path]:
+def _consecutive_drills(stored: dict[Path, StoredDrill]) -> list[Path]:
     """Return the newest drills that followed each other closely, without repeating a test."""
     run: list[Path] = []
     tests: dict[str, str] = {}
@@ -44,4 +44,5 @@ def _consecutive_drills(stored: Mapping[Path, StoredDrill]) -> list[Path]:
 
 def _directly_precedes(drill: StoredDrill, following: StoredDrill) -> bool:
     interval_s = (following.attempt.started - drill.attempt.started).total_seconds()
-    return drill.site == following.site and interval_s - drill.duration_s <= MAX_PAUSE_S
+    is_alike = drill.site == following.site and not drill.run_id
+    return is_alike and interval_s - drill.duration_s <= MAX_PAUSE_S
