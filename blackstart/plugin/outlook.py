@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -37,6 +37,7 @@ from blackstart.plugin.census import connect_site
 from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
+from blackstart.plugin.latest_refusal import read_latest_refusals
 from blackstart.plugin.targets import lacks_target, target_of
 from blackstart.runtime.redaction import mask_record
 
@@ -44,6 +45,8 @@ DATED_GUARDS = frozenset({"consent", "window"})
 """The guards that decide for the time of the run."""
 PERSISTENT_GUARDS = frozenset({"not-halted", "practised", "nothing-open", "blockers"})
 """The guards whose refusal lasts until the user acts, unlike that for a running backup."""
+INVENTORY_GUARDS = frozenset({"no-login", "out-of-band", "own-path", "never-down"})
+"""The guards that the inventory and this computer can fail. A drill also gives them live facts."""
 
 
 @dataclass
@@ -59,6 +62,7 @@ class RunPrecheckPlugin:
     """A pytest plugin that writes the outlook for the selected drills, instead of running them."""
 
     inventory: Inventory
+    notes: list[str] = field(default_factory=list)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
@@ -67,7 +71,7 @@ class RunPrecheckPlugin:
             obstacles = tuple(self._find_obstacles(session))
         except BlackstartError as error:
             obstacles = (RunRefusalReason(key="error", text=str(error)),)
-        notes = tuple(describe_file_matches(session.config, session.items))
+        notes = (*self.notes, *describe_file_matches(session.config, session.items))
         outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes)
         text = mask_record(outlook.model_dump_json())
         Path(session.config.getoption("outlook")).write_text(text, "utf-8")
@@ -88,21 +92,44 @@ class RunPrecheckPlugin:
         else:
             with connect_site(session.config, self.inventory, None) as site:
                 for item, fault in drills.items():
-                    yield from _run_guards(item, fault, site)
+                    yield from self._check_drill(item, fault, site)
+
+    def _check_drill(
+        self, item: pytest.Item, fault: str, site: SiteDrivers
+    ) -> Iterator[RunRefusalReason]:
+        """Yield a drill's obstacles, and note an earlier refusal that only a drill can check."""
+        if lacks_target(item):
+            text = (
+                f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
+            )
+            yield RunRefusalReason(key=f"{item.name} consent", text=text)
+            return
+        terms = terms_of(item, is_unattended=True)
+        refusals = dict(_run_guards(item, fault, site, terms))
+        # The remedy for `practised` is an attended run, which the other guards must admit.
+        for guard in sorted(refusals, key=lambda name: name == "practised"):
+            label = f"{guard}, as of that run" if guard in DATED_GUARDS else guard
+            if guard == "practised" and len(refusals) > 1:
+                label += ", once the other obstacles are removed"
+            yield RunRefusalReason(key=f"{item.name} {guard}", text=f"{label}: {refusals[guard]}")
+        decided = {"armed", "witness", *DATED_GUARDS, *PERSISTENT_GUARDS, *refusals, *terms.waive}
+        if reasons := read_latest_refusals(site.inventory.site, terms, decided):
+            self.notes.append(
+                f"the latest run of {terms.scenario} was refused for a reason that only a drill "
+                f"or its --plan can check again: {'; '.join(reasons)}"
+            )
 
 
-def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[RunRefusalReason]:
-    if lacks_target(item):
-        text = f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
-        yield RunRefusalReason(key=f"{item.name} consent", text=text)
-        return
-    terms = terms_of(item, is_unattended=True)
+def _run_guards(
+    item: pytest.Item, fault: str, site: SiteDrivers, terms: DrillOptions
+) -> Iterator[tuple[str, str | None]]:
+    """Yield the name and the refusal of each guard that would refuse the drill."""
     due = item.config.getoption("outlook_at")
     if item.config.getoption("refuse_blockers"):
         day = datetime.fromtimestamp(due, UTC).date()
         blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
         terms = replace(terms, blockers=blockers, refuse_blockers=True)
-    names = DATED_GUARDS | PERSISTENT_GUARDS
+    names = DATED_GUARDS | PERSISTENT_GUARDS | INVENTORY_GUARDS
     if (plan := _recorded_plan(site.inventory, terms)) is not None:
         names |= {"witness"}
     else:
@@ -111,16 +138,24 @@ def _run_guards(item: pytest.Item, fault: str, site: SiteDrivers) -> Iterator[Ru
             names -= {"consent", "blockers"}
         elif kind_of(fault).takes_all_down:
             plan = replace(plan, consent_required_from=cold_start_nodes(site.inventory))
-    now = SafetyGuardContext(site, terms, plan, SiteFacts(taken_at=site.clock.wall()))
-    then = replace(now, site=replace(site, clock=_FixedClock(due)))
+    facts = SiteFacts(taken_at=site.clock.wall())
+    now = SafetyGuardContext(site, terms, plan, facts, is_outlook=True)
+    contexts = dict.fromkeys(DATED_GUARDS, replace(now, site=replace(site, clock=_FixedClock(due))))
+    contexts |= dict.fromkeys(INVENTORY_GUARDS, replace(now, plan=_fit_plan(plan, site.inventory)))
     for guard in (guard for guard in GUARDS if guard.name in names):
-        is_dated = guard.name in DATED_GUARDS
-        (answer,) = run_guards(then if is_dated else now, [guard])
-        if answer.blocks_drill:
-            label = f"{guard.name}, as of that run" if is_dated else guard.name
-            yield RunRefusalReason(
-                key=f"{item.name} {guard.name}", text=f"{label}: {answer.refusal}"
-            )
+        (result,) = run_guards(contexts.get(guard.name, now), [guard])
+        if result.blocks_drill:
+            yield guard.name, result.refusal
+
+
+def _fit_plan(plan: FaultPlan, inventory: Inventory) -> FaultPlan:
+    """Return the plan with what goes down according to today's inventory, not an earlier one."""
+    nodes = plan.nodes_down
+    if not nodes and plan.target in inventory.nodes and kind_of(plan.fault).reboots:
+        nodes = (plan.target,)
+    if not {*nodes, *plan.power_switches} <= inventory.nodes.keys():
+        return FaultPlan(plan.fault, plan.target, plan.reversibility, (), ())
+    return replace(plan, nodes_down=nodes, blast_radius=()) if nodes else plan
 
 
 def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | None:

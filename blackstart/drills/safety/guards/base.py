@@ -28,6 +28,8 @@ class SafetyGuardContext:
     """The machines' views of their clusters, which the guards of one run share."""
     is_follow_up: bool = False
     """Whether the fault is injected after another one."""
+    is_outlook: bool = False
+    """Whether the drill is a later one, so that the site's present state must not refuse it."""
 
     @property
     def impact(self) -> OperationImpact:

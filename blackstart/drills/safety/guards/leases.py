@@ -16,7 +16,7 @@ def refuse_leased_undo(request: SafetyGuardContext, here: LocalMachineFacts) -> 
     Raises ``DriverError``.
     """
     plan, inventory = request.plan, request.site.inventory
-    if plan.lease_clients is None:
+    if plan.lease_clients is None or request.is_outlook:
         return None
     server = request.facts.dhcp.get(plan.target)
     machines = inventory.nodes | inventory.guests

@@ -42,7 +42,8 @@ class NoLoginGuard:
             )
         hosts = request.affected_nodes_without_login
         problems = [problem for host in hosts for problem in _unjudged_roles(request, host)]
-        problems += _cluster_problems(request, hosts)
+        if not request.is_outlook:
+            problems += _cluster_problems(request, hosts)
         problems += _unjudged_nas_guest(request)
         if problems:
             return (

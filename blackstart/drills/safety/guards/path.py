@@ -15,11 +15,12 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
 from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
-from blackstart.model.network.address_map import address_map
+from blackstart.model.network.address_map import address_map, parse_ip_address
 from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import JumpHost
+from blackstart.model.snapshots.facts import HostFacts
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.model.values.ip_addresses import Ip, address_or_none, canonical_address
 
@@ -53,6 +54,8 @@ class PowerControlGuard:
             power, device = switch_of(power, host), "power switch"
         elif has_only_switch or not power.supports(host):
             return f"{host} declares no BMC (`out_of_band:` or `ipmi:`)"
+        if request.is_outlook:
+            return None
         try:
             state = power.state(host)
         except DriverError as error:
@@ -98,10 +101,12 @@ class ControlPathSurvivesGuard:
         machines = address_map(request.site.inventory, request.facts)
         declared = _addresses_by_name(request.site.inventory)
         for name in (*request.affected_nodes, *sorted(request.expected_down)):
-            for address in here.addresses:
+            facts = request.facts.hosts.get(name)
+            # Two machines may use the same address on private networks, such as a VPN or a bridge.
+            is_elsewhere = declared[name] not in here.addresses and _reports(facts, declared[name])
+            for address in () if is_elsewhere else here.addresses:
                 if address == declared[name] or machines.machine_at(str(address)) == name:
                     return f"blackstart runs on {name} itself ({address}); {elsewhere}"
-            facts = request.facts.hosts.get(name)
             if facts is not None and facts.boot_id.value == here.boot_id:
                 return f"blackstart runs in a container of {name} (same kernel); {elsewhere}"
         return None
@@ -116,7 +121,8 @@ class ControlPathSurvivesGuard:
         if not hops or not lost:
             return None
         # The inventory may name a jump host by its outside address, and a node by its inside one.
-        behind = [it for it in hosts_with_login(inventory) if _jump_chain_of(inventory, it)]
+        readable = () if request.is_outlook else hosts_with_login(inventory)
+        behind = [host for host in readable if _jump_chain_of(inventory, host)]
         for host, source in circumstances.login_sources(behind).items():
             if source.value is None:
                 return unreadable_refusal(f"the jump host of {host}", source)
@@ -129,7 +135,7 @@ class ControlPathSurvivesGuard:
                 if known_as in hops:
                     return _describe_lost_jump_host(name, "is", known_as, hops[known_as])
         addresses = [it for it in hops if (ip := address_or_none(it)) and not ip.is_loopback]
-        with_login = [it for it in lost if inventory.ssh_of(it) is not None]
+        with_login = [name for name in lost if name in readable]
         for name, carried in circumstances.hosted_addresses(with_login, addresses).items():
             if carried.value is None:
                 return unreadable_refusal(f"whether {name} runs a jump host", carried)
@@ -185,6 +191,12 @@ class ControlPathSurvivesGuard:
                     "set --drills and XDG_STATE_HOME to local directories"
                 )
         return None
+
+
+def _reports(facts: HostFacts | None, address: Ip) -> bool:
+    """Return whether a host has an address on one of its own interfaces, and not through NAT."""
+    interfaces = (facts.addresses.value or {}) if facts is not None else {}
+    return any(address in map(parse_ip_address, texts) for texts in interfaces.values())
 
 
 def _has_surviving_resolver(here: LocalMachineFacts, falling: dict[Ip, str]) -> bool:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from blackstart.model.network.site_network import HostNetwork, SiteNetwork
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.facts import Observed
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
 from blackstart.practice.simulation.snapshot import unavailable
 from tests.support.drills.guard_inputs import answer, planned, refusal, request_for, under
@@ -40,6 +42,25 @@ def test_drill_is_refused_when_blackstart_itself_runs_on_an_affected_host(
 ) -> None:
     asked = under(request_for(tmp_path), **machine(addresses=(IPv4Address(address),)))
     assert f"blackstart runs on {name} itself ({address})" in refusal("own-path", asked)
+
+
+@pytest.mark.parametrize(("lan", "is_refused"), [("10.0.0.11/24", False), ("10.9.0.2/24", True)])
+def test_shared_private_address_is_allowed_only_if_the_host_is_known_to_be_another_machine(
+    tmp_path, lan, is_refused
+):
+    request = under(request_for(tmp_path), **machine(addresses=(IPv4Address("192.168.56.1"),)))
+    interfaces = Observed(source="ip", value={"eth0": (lan,), "vboxnet0": ("192.168.56.1/24",)})
+    host = request.facts.hosts["a1"].model_copy(update={"addresses": interfaces})
+    facts = request.facts.model_copy(update={"hosts": request.facts.hosts | {"a1": host}})
+    assert answer("own-path", replace(request, facts=facts)).blocks_drill is is_refused
+
+
+def test_outlook_needs_a_declared_bmc_but_does_not_read_it(tmp_path):
+    request = replace(request_for(tmp_path), is_outlook=True)
+    for is_declared in (True, False):
+        power = SimpleNamespace(supports=lambda _, result=is_declared: result)
+        site = replace(request.site, power=power)
+        assert answer("out-of-band", replace(request, site=site)).blocks_drill is not is_declared
 
 
 def test_drill_is_allowed_when_blackstart_runs_on_an_unaffected_guest(tmp_path: Path) -> None:

@@ -67,21 +67,19 @@ def schedule(*words, **fields):
     )
 
 
+def begin_journal(number, scenario, fault):
+    journal = DrillJournal(Path(f"reports/drills/{number}"), SystemClock())
+    fields = {"site": "lab", "targets": ["box"], "budget_s": 60, "hold_s": 1}
+    journal.write("drill.begin", scenario=scenario, fault=fault, **fields)
+    return journal
+
+
 def record_drills(scenario, fault, count, failure=None, undo=(), **strength):
     plan = FaultPlan(
         fault, "box", FaultReversibility.SELF_HEALING, (), (), parameters={KEY: strength}, undo=undo
     )
     for number in range(count):
-        journal = DrillJournal(Path(f"reports/drills/{number}"), SystemClock())
-        journal.write(
-            "drill.begin",
-            site="lab",
-            scenario=scenario,
-            fault=fault,
-            targets=["box"],
-            budget_s=60,
-            hold_s=1,
-        )
+        journal = begin_journal(number, scenario, fault)
         journal.write(STEP, **strength)
         journal.write(PLANNED, plan=PLAN.dump_python(plan, mode="json"))
         journal.write("fault.closed", fault=fault, target="box")
@@ -105,9 +103,37 @@ def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_re
 
 def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
     record_drills("test_node_reboot[box]", "reboot", 1, failure="the queue is stuck")
-    _, blocker = obstacles("-k", "test_node_reboot[box]")
+    blocker, _ = obstacles("-k", "test_node_reboot[box]")
     assert "the queue is stuck" in blocker
     assert "blackstart findings repaired " in blocker
+
+
+def add_node(name, **fields):
+    inventory = json.loads(Path("lab.yaml").read_text())
+    inventory["nodes"][name] = fields
+    Path("lab.yaml").write_text(json.dumps(inventory))
+
+
+def test_refusal_that_follows_from_the_inventory_comes_before_the_missing_passes():
+    ssh = {"user": "root", "jump": [{"address": "127.0.0.9"}]}
+    add_node("inner", address="127.0.0.10", role="host", ssh=ssh)
+    own_path, practised = obstacles("-k", "test_node_reboot[box]")
+    assert own_path.startswith("own-path: box goes down, and is the jump host")
+    assert practised.startswith("practised, once the other obstacles are removed")
+
+
+def test_latest_refusal_is_quoted_if_its_guard_cannot_be_checked_ahead():
+    scenario = "test_node_reboot[box]"
+    record_drills(scenario, "reboot", 3)
+    journal = begin_journal(3, scenario, "reboot")
+    for guard, refusal in {"consent": "it has expired", "storage": "md0 is degraded"}.items():
+        journal.write("guard.answer", guard=guard, refusal=refusal, waived=None)
+    journal.write("drill.end", verdict="unproven", refused=["storage: md0 is degraded"])
+    journal.close()
+    outlook = read_outlook(schedule("-k", scenario), NOW)
+    assert outlook.obstacles == ()
+    (note,) = outlook.notes
+    assert note.endswith("again: storage: md0 is degraded")
 
 
 def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_code():
