@@ -61,7 +61,7 @@ def test_memory_drill_reports_its_effect_in_the_verdict_and_in_allure(tmp_path):
     directory = made.options.directory
     summary = write_files(directory, pictures=False)
     brief = {line.label: line.text for line in lines(summary, directory) if line.brief}
-    assert brief["PASS"].endswith(": all invariants passed, and no outage was seen")
+    assert brief["PASS"].endswith("; no recovery time, because no outage was seen")
     assert all(len(brief[label]) <= 90 for label in ("effect", "memory", "probes"))
     assert summary.memory.available_mib.during < summary.memory.available_mib.before / 2
     assert "pressure not reported" in brief["memory"]

@@ -57,22 +57,28 @@ class ServiceOutageTimer:
         latest = self.readings[host][-1]
         return self.site.clock.monotonic() >= latest.at + PAUSE_S and has_open_outage(latest)
 
-    def outages(
+    def outages(  # noqa: PLR0913
         self,
         targets: Collection[str],
         began_at: float,
         held_s: float,
         later_s: Mapping[str, float],
         restarted: Mapping[str, str] | None = None,
+        *,
+        interrupted: Mapping[str, Collection[str]] | None = None,
     ) -> Iterator[HostOutages]:
         """Yield each host's outages. ``held_s`` and its ``later_s`` were deliberate downtime.
 
         ``restarted`` maps a host to a unit that the drill itself restarted, which is not timed.
+        ``interrupted`` maps a host to the services that the fault has stopped or killed.
         """
         inventory = self.site.inventory
         for name, readings in self.readings.items():
             budget_s = boot_budget_s(inventory, name)
-            host = time_fault(readings, began_at, budget_s, is_target=name in targets)
+            keys = (interrupted or {}).get(name, ())
+            host = time_fault(
+                readings, began_at, budget_s, is_target=name in targets, interrupted=keys
+            )
             delay_s = later_s.get(subject("node" if name in inventory.nodes else "guest", name), 0)
             omitted = display_name((restarted or {}).get(name, ""))
             services = tuple(

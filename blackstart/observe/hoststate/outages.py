@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
@@ -78,36 +79,51 @@ class _ServicesSnapshot(NamedTuple):
 
 
 def time_fault(
-    readings: Sequence[TimedHostRead], began_at: float, budget_s: float, *, is_target: bool
+    readings: Sequence[TimedHostRead],
+    began_at: float,
+    budget_s: float,
+    *,
+    is_target: bool,
+    interrupted: Collection[str] = (),
 ) -> HostOutages:
     """Return a host's outages after a fault that began at ``began_at``. Needs at least one read.
 
     On a host that is no target and did not reboot, a restart counts only if the service crashed
-    or a read found it down.
+    or a read found it down. ``interrupted`` has the keys of the services that the fault itself has
+    stopped or killed. They are timed even if earlier drills have restarted them often.
     """
     last = readings[-1]
     before = _steady(last.result.before)
-    views = [_view(reading, began_at) for reading in readings]
+    targets = {_name_of_key(key) for key in interrupted}
+    views = [_view(reading, began_at, targets) for reading in readings]
     lost = {_service_of(loss.problem) for loss in last.result.losses} - {""}
     lost |= {_service_of(problem) for problem in _problems(last)} & before.keys()
     unproven = {_service_of(it) for it in last.result.unread if it.part == "guests"} - lost
     failed = {name for view in views for name in view.failing}
     rebooted, booted_at = last.result.changes.rebooted, _booted_at(readings)
     booted_s = booted_at - began_at if rebooted and booted_at is not None else math.inf
+    final = views[-1].running
+    # After a second restart, a service that restarts regularly no longer shows the fault's.
+    before |= {
+        name: service
+        for name, service in _running(last.result.before, targets=targets)
+        if name in targets and name in final and final[name].restarts <= service.restarts + 1
+    }
     outages, untimed = [], []
-    for name in sorted(lost | failed | (before.keys() & views[-1].running.keys())):
+    for name in sorted(lost | failed | ((before.keys() | targets) & final.keys())):
         outage = _lasting_outage(name, views) if name in lost else _ended_outage(name, views)
+        if outage is not None and not (rebooted or name in lost or name in failed):
+            has_crashed = name in before and final[name].restarts > before[name].restarts
+            has_restarted = has_crashed or name in targets
+            if has_restarted and outage.lower_s <= 0:
+                outage = outage.model_copy(update={"upper_s": _latest_start_s(name, views)})
+            is_after_fault = outage.upper_s if has_restarted else outage.lower_s
+            if not (name in before and is_after_fault and (is_target or has_restarted)):
+                outage = None
         if outage is None or name in unproven:
-            if rebooted or name in failed:
+            if rebooted or name in failed or name in targets:
                 untimed.append(display_name(name))
             continue
-        if not (rebooted or name in lost or name in failed):
-            has_crashed = views[-1].running[name].restarts > before[name].restarts
-            if has_crashed and outage.lower_s <= 0:
-                outage = outage.model_copy(update={"upper_s": _latest_start_s(name, views)})
-            is_after_fault = outage.upper_s if has_crashed else outage.lower_s
-            if not is_after_fault or not (is_target or has_crashed):
-                continue
         seen_down_s = (view.ended_s for view in views if name in view.failing)
         down_s = _rounded(min(booted_s, outage.lower_s, *seen_down_s))
         outages.append(outage.model_copy(update={"down_s": down_s}))
@@ -141,6 +157,12 @@ def time_boot(readings: Sequence[TimedHostRead], budget_s: float) -> HostOutages
 def has_open_outage(reading: TimedHostRead) -> bool:
     """Return whether a read found a service down, so that the next one may time its return."""
     return bool(_view(reading, 0.0).failing)
+
+
+def _name_of_key(key: str) -> str:
+    """Return the name under which a service is timed, which is the same for each engine."""
+    name, manager = split_service_key(key)
+    return name if manager == "systemd" else f"container {name}"
 
 
 def _booted_at(readings: Sequence[TimedHostRead]) -> float | None:
@@ -218,9 +240,9 @@ def _latest_start_s(name: str, views: Sequence[_ServicesSnapshot]) -> float:
     return _rounded(min(starts, default=0.0))
 
 
-def _view(reading: TimedHostRead, zero: float) -> _ServicesSnapshot:
+def _view(reading: TimedHostRead, zero: float, targets: Collection[str] = ()) -> _ServicesSnapshot:
     before = _steady(reading.result.before)
-    running = dict(_running(reading.result.after, reading.at - reading.began))
+    running = dict(_running(reading.result.after, reading.at - reading.began, targets))
     problems = [it for it in _problems(reading) if _shows_outage(it, before, running)]
     unread = [problem for problem in reading.result.unread if not problem.final]
     # A proxy that waits for its backend has no outage of its own.
@@ -282,14 +304,20 @@ def _steady(state: HostState) -> _Processes:
     }
 
 
-def _running(state: HostState, read_s: float = 0.0) -> Iterator[tuple[str, _RunningService]]:
-    """Yield the services that run and are meant to keep running, from a read of ``read_s``."""
+def _running(
+    state: HostState, read_s: float = 0.0, targets: Collection[str] = ()
+) -> Iterator[tuple[str, _RunningService]]:
+    """Yield the services that run and are meant to keep running, from a read of ``read_s``.
+
+    A running unit in ``targets`` counts even if it is part of systemd, or starts on demand.
+    """
     for manager in filter(None, (*(state.user_units.value or {}).values(), state.units.value)):
         triggered = manager.triggers
         for name, unit in manager.units.items():
             is_service = name.endswith((".service", ".mount")) and not _PLUMBING.fullmatch(name)
             is_lasting = unit.is_up and (name not in triggered or unit.file == "enabled")
-            if is_service and is_lasting and should_stay_active(name, manager.units):
+            is_steady = is_service and is_lasting and should_stay_active(name, manager.units)
+            if is_steady or (unit.is_up and name in targets):
                 yield name, _RunningService(unit.age_s, unit.restarts)
     exchanges = (state.answers.value or {}).values()
     answering = {it.question.owner for it in exchanges if is_comparable(it.answer)}

@@ -18,6 +18,7 @@ from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
@@ -58,16 +59,8 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
         said += f" ({budget.scaling})" if budget.scaling else ""
         if last := describe_last(summary, took_s):
             said += f"; the last was {last}"
-    elif not summary.complete:
-        said = f"not measured: the drill did not finish ({budget})"
-    elif summary.marks.active_at is None:
-        said = f"not measured: no fault took effect ({budget})"
-    elif unrecovered_subjects(summary):
-        said = f"not everything had recovered when the drill ended ({budget})"
-    elif lost := [str(service) for service in slowest_first(summary) if service.is_lost]:
-        said = f"{join_first(lost, MOST, ', ')} had not recovered when the drill ended ({budget})"
     else:
-        said = f"no probe saw an outage ({budget})"
+        said = f"not measured: {explain_missing_time(summary)} ({budget})"
     share = None if took_s is None or summary.twin else took_s / budget.seconds
     return DrillHighlights(
         explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
@@ -150,7 +143,10 @@ def recovery_s(recorded: RecordedDrill, summary: DrillSummary) -> float | None:
     comeback = recovery_times_of(summary, recorded.directory)
     if comeback is not None:
         return max(comeback.back_s.values())
-    return marks.recovered_at - marks.injected_at
+    is_measured = any(host.services for host in summary.services) or any(
+        probe.outage is not None and probe.distrusted is None for probe in summary.probes
+    )
+    return marks.recovered_at - marks.injected_at if is_measured else None
 
 
 def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
@@ -162,7 +158,11 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return f"NOT REVERTED: {', '.join(summary.open_faults)}"
     if summary.verdict is Verdict.PASS:
         took_s = None if summary.twin else recovery_s(recorded, summary)
-        text = "everything recovered" + ("" if took_s is None else f" in {format_duration(took_s)}")
+        text = "everything recovered"
+        if took_s is not None:
+            text += f" in {format_duration(took_s)}"
+        elif not summary.twin:
+            text += f"; no recovery time, because {explain_missing_time(summary)}"
         permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
         return "; ".join((text, *permitted))
     gone = unrecovered_subjects(summary)

@@ -87,7 +87,7 @@ def _result_word(attempt: DrillHistoryEntry) -> str:
 
 def _format_recovery(attempt: DrillHistoryEntry) -> str:
     if attempt.recovery_s is None:
-        return "not measured"
+        return ": ".join(filter(None, ("not measured", attempt.no_time_reason)))
     budget = format_duration(attempt.applied_budget_s)
     return f"{format_duration(attempt.recovery_s)}, budget {budget}"
 

@@ -43,6 +43,7 @@ from blackstart.reports.drill.key_points import (
     recovery_s,
     warnings_of,
 )
+from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, stored_summary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
@@ -186,10 +187,11 @@ def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
         when = f"{format_duration(took_s)} after" if took_s else "when"
         budget = applied_budget(summary, recorded.subjects, took_s)
         return f"everything was back {when} {origin} ({budget.brief})"
-    has_outage = any(probe.outage is not None or probe.distrusted for probe in summary.probes)
-    if has_outage or any(host.services or host.untimed for host in summary.services):
-        return f"all invariants passed; times since {origin}"
-    return "all invariants passed, and no outage was seen"
+    text = f"all invariants passed; no recovery time, because {explain_missing_time(summary)}"
+    has_outage = any(probe.outage is not None for probe in summary.probes)
+    if has_outage or any(host.services for host in summary.services):
+        return f"{text}; times since {origin}"
+    return text
 
 
 def _describe_outcome(summary: DrillSummary) -> str:

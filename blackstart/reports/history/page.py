@@ -339,7 +339,8 @@ def _add_recovery_time(parent: Element, attempt: DrillHistoryEntry) -> None:
     """Add the recovery time, and a bar that compares it with its objective (RTO)."""
     objective, took_s = format_duration(attempt.applied_budget_s), attempt.recovery_s
     if took_s is None:
-        paragraph(parent, f"No recovery time; objective {objective}", "took")
+        reason = f", because {attempt.no_time_reason}" if attempt.no_time_reason else ""
+        paragraph(parent, f"No recovery time{reason}; objective {objective}", "took")
         return
     late = took_s > attempt.applied_budget_s
     time = _add_element(

@@ -28,6 +28,7 @@ from blackstart.predict.forecast.model import ForecastCalibration, ForecastScore
 from blackstart.predict.forecast.scoring import summarise_accuracy
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.directory import read_subjects
+from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
@@ -164,6 +165,7 @@ class DrillHistoryEntry(Record):
 
     - ``back_s``: the seconds until each affected subject had recovered.
     - ``recovery_s``: the longest of those; ``None`` if one did not recover or none was measured.
+    - ``no_time_reason``: why a drill that passed has no ``recovery_s``.
     - ``budget_s``: the recovery time objective (RTO).
     - ``hosts``: the nodes that the fault was injected into.
     - ``went_down``: those of them that had a measured outage.
@@ -187,6 +189,7 @@ class DrillHistoryEntry(Record):
     recovery_s: float | None
     back_s: dict[str, float]
     budget_s: float
+    no_time_reason: str = Field(default="", exclude_if=not_)
     hosts: tuple[str, ...] = ()
     went_down: tuple[str, ...] = ()
     simulated: bool = False
@@ -464,12 +467,14 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
     not_booted = (
         item.target for item in summary.invariants if item.name == EngineVerdictReason.FIRST_BOOT
     )
+    is_untimed = took_s is None and summary.verdict is Verdict.PASS and not summary.twin
     return DrillHistoryEntry(
         drill=summary.id,
         started=datetime.fromisoformat(summary.started).astimezone(UTC),
         verdict=summary.verdict,
         reason=summary.reason,
         recovery_s=took_s,
+        no_time_reason=explain_missing_time(summary) if is_untimed else "",
         back_s=back_s,
         budget_s=summary.budget_s,
         hosts=tuple(not_booted) if summary.marks.injected_at is None else summary.targets,

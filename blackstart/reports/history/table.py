@@ -264,6 +264,11 @@ def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
         ],
         "flaky": [f"{line.scenario}: {FLAKY}" for line in history.lines if line.flaky],
         "unproven": list(_describe_drills_with_verdict(history, Verdict.UNPROVEN)),
+        "no recovery time": [
+            f"{line.scenario}: {line.reported_drill.no_time_reason}"
+            for line in history.lines
+            if line.reported_drill.no_time_reason
+        ],
         "on twins": [
             f"{line.scenario}: {line.reported_drill.verdict}, "
             f"{line.reported_drill.qualified_reason} ({line.reported_drill.drill})"

@@ -32,6 +32,7 @@ class ServiceOutageRecorder(Measurement):
             drill.downtime_s,
             drill.plan.extra_downtime_s,
             drill.follow_ups.dhcp_clients,
+            interrupted={drill.plan.target: drill.plan.targeted_services},
         )
         outages = [*self.resolvers.add_to(self.pods.refine(read_outages))]
         self.outages = tuple(outages)

@@ -72,6 +72,36 @@ def test_service_restart_is_an_outage_only_on_a_drill_target_or_after_a_crash(
     assert returns({90: {"boot": "old", **unit}}, is_target=is_target) == expected
 
 
+@pytest.mark.parametrize(
+    ("earlier_restarts", "unit", "expected"),
+    [
+        pytest.param(3, {"started_s": 1, "restarts": 4}, [(1, 1)], id="killed in earlier drills"),
+        pytest.param(3, {"started_s": 40, "restarts": 5}, [], id="restarts regularly"),
+        pytest.param(0, {"started_s": -1}, [(0, READ_S - 1)], id="restarted within a slow read"),
+        pytest.param(0, {"started_s": -60}, [], id="has no new start"),
+    ],
+)
+def test_interrupted_service_is_timed_or_listed_as_untimed(earlier_restarts, unit, expected):
+    before = host(0, -60, boot="old", restarts=earlier_restarts)
+    reads = readings({90: {"boot": "old", **unit}}, before)
+    outages = time_fault(reads, FAULT_AT, 90, is_target=True, interrupted=["nginx.service"])
+    assert [(outage.lower_s, outage.upper_s) for outage in outages.services] == expected
+    assert outages.untimed == (() if expected else ("nginx",))
+
+
+def test_unit_of_systemd_is_timed_only_if_the_fault_interrupted_it():
+    name = "systemd-resolved.service"
+
+    def resolver(now_s, started_s):
+        units = host(now_s, started_s, boot="old").units.value
+        return state(units=units.model_copy(update={"units": {name: units.units["nginx.service"]}}))
+
+    result = assess("box", resolver(0, -500), resolver(90, 2))
+    reads = [TimedHostRead(FAULT_AT + 90, FAULT_AT + 90 + READ_S, result)]
+    assert time_fault(reads, FAULT_AT, 90, is_target=True).recovery_s is None
+    assert time_fault(reads, FAULT_AT, 90, is_target=True, interrupted=[name]).recovery_s == 2
+
+
 @pytest.mark.parametrize(("kind", "expected"), [("connections", (30, 37)), ("errors", (12, 12))])
 def test_measured_downtime_includes_time_with_a_missing_connection_but_not_with_logged_errors(
     kind, expected
