@@ -293,9 +293,7 @@ def drill_observers(
 
     # Drawing takes longer than a simulated drill does, so it is left to `blackstart report`.
     full = not simulated or bool(config.getoption("allure_report_dir", None))
-    files = (
-        (EvidenceFileWriter(), AllureObserver()) if full else (EvidenceFileWriter(pictures=False),)
-    )
+    files = (EvidenceFileWriter(pictures=full), AllureObserver())
     logged = ProgressPrinter(clock, _line_appender(config.stash.get(LOG, Path(os.devnull))))
     if config.getoption("plan"):
         is_verbose = config.get_verbosity() > 0

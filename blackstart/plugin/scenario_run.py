@@ -9,7 +9,14 @@ from pathlib import Path
 
 import allure_commons
 import pytest
-from allure_pytest.utils import allure_labels, allure_links, allure_name, allure_title
+from allure_pytest.utils import (
+    allure_description,
+    allure_description_html,
+    allure_labels,
+    allure_links,
+    allure_name,
+    allure_title,
+)
 
 from blackstart.drills.engine.scenario_errors import is_from_user_code
 from blackstart.drills.engine.scenario_result import ScenarioResult
@@ -22,7 +29,8 @@ from blackstart.plugin.drill_options import site_kind_of
 from blackstart.plugin.not_run import record_not_run
 from blackstart.plugin.outcome import EXIT_CODE, RESULT_CODE, SHOWN
 from blackstart.plugin.scenarios import DRILL
-from blackstart.reports.drill.allure_live import separate_allure_trend
+from blackstart.reports.drill.allure_live import FixtureStepsPlugin, separate_allure_trend
+from blackstart.reports.drill.allure_logger import mask_title
 from blackstart.reports.drill.allure_recorder import AllureRecorder
 from blackstart.reports.drill.annotations import write_annotations
 from blackstart.reports.drill.summary import write_summary
@@ -53,7 +61,9 @@ class ScenarioRun:
         self._was_called = False
         self._is_shown = False
         self._allure = AllureRecorder(dict(item.config.getoption("allure_link_pattern", ())))
-        allure_commons.plugin_manager.register(self._allure)
+        self._allure_plugins = (self._allure, FixtureStepsPlugin())
+        for plugin in self._allure_plugins:
+            allure_commons.plugin_manager.register(plugin)
         self._thread_hook = threading.excepthook
         threading.excepthook = self._record_thread_error
 
@@ -67,7 +77,8 @@ class ScenarioRun:
     def stop_recording(self) -> None:
         """Stop listening to Allure's API and to the errors of threads."""
         threading.excepthook = self._thread_hook
-        allure_commons.plugin_manager.unregister(self._allure)
+        for plugin in self._allure_plugins:
+            allure_commons.plugin_manager.unregister(plugin)
 
     def add_report(self, report: pytest.TestReport, error: BaseException | None) -> None:
         """Add the report of a phase or a subtest, with its exception."""
@@ -165,11 +176,15 @@ class ScenarioRun:
             self._allure.add_label(name, [value])
         for link in allure_links(item):
             self._allure.keep_link(*link)
-        if allure_title(item):
-            callspec = getattr(item, "callspec", None)
-            arguments = (callspec.params, callspec.id) if callspec else ({},)
-            with suppress(Exception):  # an invalid template matters only with --alluredir
-                self._allure.add_title(allure_name(item, *arguments))
+        self._allure.add_description(allure_description(item))
+        self._allure.add_description_html(allure_description_html(item))
+        callspec = getattr(item, "callspec", None)
+        parameters = callspec.params if callspec else {}
+        with suppress(Exception):  # an invalid template or repr matters only with --alluredir
+            self._allure.keep_pytest_parameters(parameters)
+            if allure_title(item):
+                title = allure_name(item, parameters, callspec and callspec.id)
+                self._allure.add_title(mask_title(title, parameters.items()))
 
     def _junit_properties(self) -> Iterator[tuple[str, object]]:
         """Yield the verdict, which JUnit cannot express, and each drill with its figures."""

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+
+from allure_commons.model2 import Status
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_history import RECOVERY, history_id, metrics_of
@@ -50,7 +53,9 @@ def stage_results(
             _generate_result(drills[name].directory, staged)
     readable = {directory.name for directory in contents.stored}
     by_id: dict[str, LatestDrillResult] = {}
-    for file, result in zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True):
+    by_file = dict(zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True))
+    _distinguish_titles(by_file.values(), latest)
+    for file, result in by_file.items():
         name = drill_of(result) or ""
         if name in latest:
             _annotate(result, drills[name], latest[name])
@@ -60,7 +65,27 @@ def stage_results(
             file.write_text(mask_record(json.dumps(result)), "utf-8")
         elif name in readable:
             file.unlink()
+    for file, result in by_file.items():
+        # Allure would show a skipped scenario, and its last drill only as a retry.
+        if result.get("status") == Status.SKIPPED and history_id(result) in by_id:
+            file.unlink(missing_ok=True)
     return by_id
+
+
+def _distinguish_titles(
+    results: Iterable[dict[str, Any]], latest: Mapping[str, LatestDrillResult]
+) -> None:
+    """Append pytest's parameter ID to a title that several variants of a test share."""
+    scenarios = [
+        (result, latest[drill].line.scenario)
+        for result in results
+        if (drill := drill_of(result) or "") in latest
+    ]
+    titles = Counter(result["name"] for result, _ in scenarios)
+    for result, scenario in scenarios:
+        _, bracket, parameters = scenario.partition("[")
+        if titles[result["name"]] > 1 and not result["name"].endswith(parameters):
+            result["name"] += f" {bracket}{parameters}"
 
 
 def _generate_result(directory: Path, staged: Path) -> None:

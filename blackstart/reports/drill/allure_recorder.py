@@ -5,9 +5,8 @@ from __future__ import annotations
 import re
 import threading
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
-from contextvars import ContextVar
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from enum import Enum
 from pathlib import Path
 from typing import Any
@@ -36,17 +35,6 @@ TOO_LARGE = (
 )
 TOO_MANY = f"[omitted by blackstart: it stores {MAX_ITEMS} steps and attachments for a test]"
 _LONGEST_SECRET = 4096
-_is_built_in = ContextVar("is_built_in", default=False)
-
-
-@contextmanager
-def not_recorded() -> Iterator[None]:
-    """Mark calls of Allure's API as blackstart's own, which a report rebuilds from the journal."""
-    token = _is_built_in.set(True)
-    try:
-        yield
-    finally:
-        _is_built_in.reset(token)
 
 
 class AllureRecorder:
@@ -68,8 +56,6 @@ class AllureRecorder:
 
     def _next_parent(self) -> StoredStep | None:
         """Count a new step or attachment, and return its parent unless it is not to be stored."""
-        if _is_built_in.get():
-            return None
         self._items += 1
         if self._items == MAX_ITEMS + 1:
             self.annotations.steps.append(StoredStep(name=TOO_MANY, status="skipped"))
@@ -134,8 +120,7 @@ class AllureRecorder:
     @allure_commons.hookimpl
     def add_label(self, label_type: str, labels: Iterable[object]) -> None:
         """Keep labels, such as a feature or a severity."""
-        if not _is_built_in.get():
-            self.annotations.labels += ((_text(label_type), _text(label)) for label in labels)
+        self.annotations.labels += ((_text(label_type), _text(label)) for label in labels)
 
     @allure_commons.hookimpl
     def add_link(self, url: str, link_type: str, name: str | None) -> None:
@@ -149,13 +134,27 @@ class AllureRecorder:
     @allure_commons.hookimpl
     def add_title(self, test_title: str) -> None:
         """Keep the test's title."""
-        if not _is_built_in.get():
-            self.annotations.name = _text(test_title)
+        self.annotations.name = _text(test_title)
+
+    @allure_commons.hookimpl
+    def add_description(self, test_description: str | None) -> None:
+        """Keep the test's description, which is its docstring by default."""
+        self.annotations.description = _text(test_description or "")
+
+    @allure_commons.hookimpl
+    def add_description_html(self, test_description_html: str | None) -> None:
+        """Keep the test's description in HTML."""
+        self.annotations.description_html = _text(test_description_html or "")
+
+    def keep_pytest_parameters(self, parameters: Mapping[str, object]) -> None:
+        """Keep pytest's parameters, by which Allure tells the variants of a test apart."""
+        values = {name: represent(value) for name, value in parameters.items()}
+        self.annotations.pytest_parameters = _parameters(values)
 
     @allure_commons.hookimpl
     def add_parameter(self, name: str, value: object, mode: ParameterMode | None) -> None:
         """Keep a parameter, unless it is masked or hidden."""
-        if not _is_built_in.get() and mode in (None, ParameterMode.DEFAULT):
+        if mode in (None, ParameterMode.DEFAULT):
             self.annotations.parameters |= _parameters({name: represent(value)})
 
     @allure_commons.hookimpl(tryfirst=True)

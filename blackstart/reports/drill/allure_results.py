@@ -1,7 +1,7 @@
-"""Reads Allure results, and writes those that no running test produces.
+"""Read and write Allure's results, and the report's environment, categories and executor.
 
-These are the report's metadata (environment, categories, executor), and results generated from the
-directories of drills whose own result is gone or was never written.
+``add_drill`` completes both the result of a running test, and one that ``write_result`` rebuilds
+from a stored drill.
 """
 
 from __future__ import annotations
@@ -9,7 +9,10 @@ from __future__ import annotations
 import json
 import re
 import uuid
-from collections.abc import Iterable, Mapping
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from html import escape
 from pathlib import Path
 from typing import Any
 
@@ -27,15 +30,21 @@ from allure_commons.model2 import (
 from allure_commons.types import LabelType
 from allure_commons.utils import md5, represent
 
+from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.drills.safety.scenario_id import function_of
 from blackstart.model.results.questions import TITLES
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import allure_steps
-from blackstart.reports.drill.allure_logger import MaskingFileLogger
-from blackstart.reports.drill.allure_steps import AllureStep
-from blackstart.reports.drill.annotations import FOLDER, StoredStep, read_annotations
-from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.allure_logger import MaskingFileLogger, mask_for_allure
+from blackstart.reports.drill.allure_stages import AllureStep, allure_phase_steps
+from blackstart.reports.drill.annotations import (
+    FOLDER,
+    StoredStep,
+    read_annotations,
+    split_paragraphs,
+)
+from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.key_points import list_causes
 from blackstart.reports.drill.summary import DrillSummary, summary_of
 
@@ -158,56 +167,101 @@ def _escape_properties_key(name: str) -> str:
 
 
 def write_result(directory: Path, results: Path) -> None:
-    """Generate the Allure result of a drill from its directory.
+    """Rebuild the Allure result of a drill's test from the drill's directory.
 
     Raises ``JournalError`` if its journal cannot be read.
     """
     recorded = read_directory(directory)
     summary = summary_of(recorded)
+    annotations = read_annotations(directory)
     logger = MaskingFileLogger(str(results))
-    result = TestResult(uuid=str(uuid.uuid4()), name=allure_steps.title(summary))
+    result = TestResult(uuid=str(uuid.uuid4()), status=STATUS[summary.verdict])
     result.fullName = _allure_full_name(summary.test)
     result.testCaseId = md5(result.fullName)
     parameter = _test_parameter_id(summary.test)
-    # As allure-pytest computes it, so that generated and live results of a drill match.
+    # As allure-pytest computes it, so that rebuilt and live results of a drill match.
     world = [] if summary.kind is SiteKind.REAL else [represent(summary.kind.value)]
     result.historyId = md5(result.fullName, *([parameter] if parameter else []), *world)
     result.titlePath = list(Path(summary.test.partition("::")[0]).parts)
-    result.status = STATUS[summary.verdict]
-    result.descriptionHtml = allure_steps.html_description(summary, directory)
-    result.start, result.stop = (
-        _to_milliseconds(recorded.begin_entry.wall),
-        _to_milliseconds(recorded.last_drill_entry.wall),
-    )
+    result.description = annotations.description
+    result.descriptionHtml = annotations.description_html
     if summary.verdict is not Verdict.PASS:
         causes = list_causes(summary) if summary.verdict is Verdict.FAIL else ()
         result.statusDetails = StatusDetails(message="\n".join(causes) or summary.reason)
-    result.labels = _allure_labels(summary)
+    # Drills of earlier versions have only the ID of their parameters.
+    default = {"node": represent(parameter)} if parameter else {}
+    parameters = annotations.pytest_parameters or default
     result.parameters = [
-        Parameter(name="fault", value=represent(summary.fault), excluded=True),
-        *(
-            Parameter(name=name, value=represent(value), excluded=True)
-            for name, value in allure_steps.measured_parameters(recorded, summary).items()
-        ),
-        Parameter(name="node", value=represent(parameter)),
+        *(Parameter(name=name, value=value) for name, value in parameters.items()),
         *(Parameter(name=allure_steps.WORLD, value=value) for value in world),
     ]
-    result.steps = [
-        _to_allure_step(step)
-        for step in (
-            *allure_steps.question_steps(recorded, summary),
-            *allure_steps.allure_phase_steps(recorded),
-            *allure_steps.invariant_steps(summary),
-        )
-    ]
-    _attach_drill_files(result, summary, directory, logger)
-    annotations = read_annotations(directory)
-    if annotations.name and summary.kind is SiteKind.REAL:
-        result.name = annotations.name
-    result.labels += [Label(name=name, value=value) for name, value in annotations.labels]
+    result.labels = [Label(name=name, value=value) for name, value in annotations.labels]
     result.links = [Link(type=kind, url=url, name=name) for kind, url, name in annotations.links]
     _add_stored_content(result, annotations, directory / FOLDER, logger)
+    drills = add_drill(result, recorded, summary, logger)
+    result.start = _to_milliseconds(drills[0].begin_entry.wall)
+    result.stop = _to_milliseconds(drills[-1].last_drill_entry.wall)
     logger.report_result(result)
+
+
+def add_drill(
+    result: TestResult, recorded: RecordedDrill, summary: DrillSummary, logger: MaskingFileLogger
+) -> list[RecordedDrill]:
+    """Add a drill to a result that has what the test reported itself, which takes precedence.
+
+    The steps are those of all drills of the test, which are returned. ``logger`` gets the files.
+    """
+    annotations = read_annotations(recorded.directory)
+    result.name = summary.kind.prefix + (annotations.name or summary.scenario)
+    docstring = split_paragraphs(mask_for_allure(result.description or ""))  # before escaping
+    introduction = result.descriptionHtml or "".join(f"<p>{escape(text)}</p>" for text in docstring)
+    report = allure_steps.html_description(summary, recorded.directory)
+    result.descriptionHtml = introduction + report
+    _add_labels(result, summary)
+    figures = {"fault": summary.fault} | allure_steps.measured_parameters(recorded, summary)
+    taken = {parameter.name for parameter in result.parameters}
+    # They are excluded from the identity by which Allure finds the same test in past reports.
+    result.parameters += [
+        Parameter(name=name, value=represent(value), excluded=True)
+        for name, value in figures.items()
+        if name not in taken
+    ]
+    drills = list(_drills_of_test(recorded, summary))
+    phase_starts = (start / 1000 for start in annotations.phase_starts)
+    stages = [stage for drill in drills for stage in allure_phase_steps(*drill, phase_starts)]
+    result.steps = _merge_steps(result.steps, stages)
+    _attach_drill_files(result, summary, recorded.directory, logger)
+    return [drill for drill, _ in drills]
+
+
+def _drills_of_test(
+    recorded: RecordedDrill, summary: DrillSummary
+) -> Iterator[tuple[RecordedDrill, DrillSummary]]:
+    """Yield a drill and the other readable drills of its test, in order."""
+    names = [drill.drill for drill in summary.several.drills] if summary.several else []
+    for name in names if summary.id in names else [summary.id]:
+        if name == summary.id:
+            yield recorded, summary
+        else:
+            with suppress(*READ_ERRORS):
+                other = read_directory(recorded.directory.parent / name)
+                yield other, summary_of(other)
+
+
+def _merge_steps(steps: list[TestStepResult], stages: list[AllureStep]) -> list[TestStepResult]:
+    """Put stages among a test's own steps by time; one that began during a step goes below it."""
+    pending = deque(stages)
+
+    def take_before(milliseconds: int | None) -> Iterator[AllureStep]:
+        while pending and round(pending[0].position * 1000) < (milliseconds or 0):
+            yield pending.popleft()
+
+    merged: list[TestStepResult] = []
+    for step in steps:
+        merged += map(_to_allure_step, take_before(step.start))
+        step.steps = _merge_steps(step.steps, list(take_before(step.stop)))
+        merged.append(step)
+    return [*merged, *map(_to_allure_step, pending)]
 
 
 def _add_stored_content(
@@ -242,41 +296,49 @@ def _test_parameter_id(test: str) -> str:
     return test.partition("[")[2].removesuffix("]")
 
 
-def _allure_labels(summary: DrillSummary) -> list[Label]:
-    path = summary.test.partition("::")[0]
-    found = {
+def _add_labels(result: TestResult, summary: DrillSummary) -> None:
+    """Add the drill's labels, and a default for each level of Allure's trees that has none."""
+    path = Path(summary.test.partition("::")[0])
+    defaults = {
         LabelType.EPIC: allure_steps.EPIC,
         LabelType.FEATURE: summary.fault,
         LabelType.STORY: function_of(summary.scenario),
-        LabelType.PARENT_SUITE: ".".join(Path(path).parent.parts),
-        LabelType.SUITE: Path(path).stem,
-        allure_steps.DRILL_LABEL: summary.id,
-        **({} if summary.kind is SiteKind.REAL else {LabelType.TAG: summary.kind.value}),
+        LabelType.PARENT_SUITE: ".".join(path.parent.parts),
+        LabelType.SUITE: path.stem,
     }
-    return [Label(name=name, value=value) for name, value in found.items()]
+    taken = {label.name for label in result.labels}
+    if LabelType.FEATURE in taken:  # the author's tests stand directly below the author's feature
+        taken.add(LabelType.STORY)
+    labels = {name: value for name, value in defaults.items() if value and name not in taken}
+    labels[allure_steps.DRILL_LABEL] = summary.id
+    if summary.kind is not SiteKind.REAL:
+        labels[LabelType.TAG] = summary.kind.value
+    result.labels += [Label(name=name, value=value) for name, value in labels.items()]
 
 
-def _to_allure_step(step: AllureStep) -> TestStepResult:
-    made = TestStepResult(name=step.title, status=STATUS[step.verdict])
-    made.start, made.stop = _to_milliseconds(step.began), _to_milliseconds(step.ended)
-    if step.message and step.verdict is not Verdict.PASS:
-        made.statusDetails = StatusDetails(message=step.message)
-    made.steps = [_to_allure_step(inner) for inner in step.steps]
-    return made
+def _to_allure_step(step: AllureStep, parent_ended: float | None = None) -> TestStepResult:
+    ended = step.ended or parent_ended
+    has_message = step.message and step.verdict is not Verdict.PASS
+    return TestStepResult(
+        name=step.title,
+        status=STATUS[step.verdict] if step.verdict else Status.SKIPPED,
+        statusDetails=StatusDetails(message=step.message) if has_message else None,
+        start=_to_milliseconds(step.began or ended),
+        stop=_to_milliseconds(ended),
+        steps=[_to_allure_step(inner, ended) for inner in step.steps],
+    )
 
 
 def _attach_drill_files(
     result: TestResult, summary: DrillSummary, directory: Path, logger: MaskingFileLogger
 ) -> None:
-    differences = allure_steps.differences_as_csv(summary)
-    if differences is not None:
+    for title, table in allure_steps.list_tables(summary):
         name = f"{uuid.uuid4()}-attachment.csv"
-        logger.report_attached_data(differences, name)
-        held = Attachment(name=allure_steps.DIFFERENCES, source=name, type="text/csv")
-        result.attachments.append(held)
+        logger.report_attached_data(body=table, file_name=name)
+        result.attachments.append(Attachment(name=title, source=name, type="text/csv"))
     for item in allure_steps.list_attachments(directory):
         name = f"{uuid.uuid4()}-attachment{item.path.suffix}"
-        logger.report_attached_file(str(item.path), name)
+        logger.report_attached_file(source=str(item.path), file_name=name)
         result.attachments.append(Attachment(name=item.name, source=name, type=item.mime))
 
 

@@ -1,23 +1,19 @@
-"""Describes a drill for Allure as a tree of steps: the owner's questions, phases and invariants.
-
-The tree is used both for the running test, and for a result that is generated after its process
-died.
-"""
+"""Describe a drill for Allure: its description, parameters and attachments."""
 
 from __future__ import annotations
 
 import csv
 import io
 from base64 import b64encode
-from dataclasses import dataclass, field
+from collections.abc import Iterator
+from dataclasses import dataclass
 from html import escape
 from pathlib import Path
 
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
-from blackstart.drills.safety.journal import JUDGED, DrillJournalEntry
-from blackstart.model.results.host_comparison import COLUMNS, STEP
-from blackstart.model.results.verdict import Judgement, Verdict, worst
+from blackstart.model.results.host_comparison import COLUMNS
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.report import format_score, measured_score
@@ -31,7 +27,6 @@ from blackstart.reports.drill.directory import (
 )
 from blackstart.reports.drill.key_points import key_points_of, recovery_s, remarks_on_test
 from blackstart.reports.drill.previous_times import hold_note
-from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
 
@@ -41,28 +36,6 @@ WORLD = "world"
 """The Allure parameter that marks a twin or simulated drill; it sorts after pytest's own."""
 DRILL_LABEL = "drill"
 """The Allure label with the name of the drill's directory."""
-QUIET = {
-    "phase.begin",
-    "phase.end",
-    "judgement",
-    "differences",
-    STEP,
-    "drill.begin",
-    "drill.end",
-    JUDGED,
-}
-
-
-@dataclass
-class AllureStep:
-    """A step in a drill's Allure result. Times are Unix times; ``message`` explains a failure."""
-
-    title: str
-    verdict: Verdict
-    message: str = ""
-    began: float | None = None
-    ended: float | None = None
-    steps: list[AllureStep] = field(default_factory=list)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,94 +45,6 @@ class Attachment:
     name: str
     path: Path
     mime: str
-
-
-def title(summary: DrillSummary) -> str:
-    """Return the title of a drill's Allure result, marked unless the drill was real."""
-    return summary.kind.prefix + summary.scenario
-
-
-def question_steps(recorded: RecordedDrill, summary: DrillSummary) -> list[AllureStep]:
-    """Return an Allure step for each of the owner's questions."""
-    return [
-        AllureStep(str(row), row.verdict, row.details) for row in rows_of_drill(recorded, summary)
-    ]
-
-
-def invariant_steps(summary: DrillSummary) -> list[AllureStep]:
-    """Return an Allure step for each invariant, with a substep for each target."""
-    by_name: dict[str, list[Judgement]] = {}
-    for item in summary.invariants:
-        by_name.setdefault(item.name, []).append(item)
-    return [_invariant_step(name, found) for name, found in by_name.items()]
-
-
-def _invariant_step(name: str, found: list[Judgement]) -> AllureStep:
-    verdict = worst(item.verdict for item in found)
-    wrong = [item.target for item in found if item.verdict is not Verdict.PASS]
-    return AllureStep(
-        title=f"{name}: {len(found) - len(wrong)} of {len(found)} passed",
-        verdict=verdict,
-        message=f"did not pass: {', '.join(wrong)}",
-        steps=[_judgement_step(item) for item in found],
-    )
-
-
-def _judgement_step(item: Judgement) -> AllureStep:
-    held = item.verdict is Verdict.PASS
-    return AllureStep(
-        title=f"{item.target}: {item.reason}" if held else item.target,
-        verdict=item.verdict,
-        message=item.reason,
-        steps=[AllureStep(line, Verdict.PASS) for line in item.evidence],
-    )
-
-
-def allure_phase_steps(recorded: RecordedDrill) -> list[AllureStep]:
-    """Return an Allure step for each phase and its journal entries; unfinished is unproven."""
-    found: list[AllureStep] = []
-    for entry in recorded.drill_entries:
-        if entry.step == "phase.begin":
-            found.append(AllureStep(entry.data["phase"], Verdict.UNPROVEN, began=entry.wall))
-            found[-1].message = "the journal does not record the end of this phase"
-        elif entry.step == "phase.end" and found:
-            found[-1].ended = entry.wall
-            done = entry.data.get("ended", "done") == "done"
-            found[-1].verdict = Verdict.PASS if done else Verdict.UNPROVEN
-            found[-1].message = "" if done else entry.data["ended"]
-        elif entry.step not in QUIET and found:
-            line = AllureStep(
-                _format_journal_entry(entry), Verdict.PASS, began=entry.wall, ended=entry.wall
-            )
-            found[-1].steps.append(line)
-    for step in found:
-        step.ended = step.ended or recorded.last_drill_entry.wall
-    return [*found, *_recover_steps(recorded.recover_entries)]
-
-
-def _recover_steps(entries: tuple[DrillJournalEntry, ...]) -> list[AllureStep]:
-    """Return the step for a later ``blackstart recover``, if there was one."""
-    if not entries:
-        return []
-    held = all(entry.data["holds"] for entry in entries if entry.step == "recover.ended")
-    return [
-        AllureStep(
-            "reverted later by blackstart recover",
-            Verdict.PASS if held and entries[-1].step == "recover.ended" else Verdict.UNPROVEN,
-            began=entries[0].wall,
-            ended=entries[-1].wall,
-            steps=[
-                AllureStep(_format_journal_entry(item), Verdict.PASS, began=item.wall)
-                for item in entries
-            ],
-        )
-    ]
-
-
-def _format_journal_entry(entry: DrillJournalEntry) -> str:
-    shown = {key: value for key, value in entry.data.items() if isinstance(value, str | bool)}
-    words = [f"{key} {value}" for key, value in shown.items() if value != ""]
-    return f"{entry.step}: {', '.join(words)}" if words else entry.step
 
 
 def list_attachments(directory: Path) -> list[Attachment]:
@@ -189,11 +74,24 @@ def differences_as_csv(summary: DrillSummary) -> str | None:
     """Return the differences after a drill as CSV; ``None`` if the site was not compared."""
     if not summary.compared:
         return None
+    rows = (
+        (change.path, change.before, change.after, change.klass, change.tolerated or "")
+        for change in summary.differences
+    )
+    return _as_csv(("path", "before", "after", "class", "tolerated because"), *rows)
+
+
+def list_tables(summary: DrillSummary) -> Iterator[tuple[str, str]]:
+    """Yield the title and the CSV of each table to attach to a drill's Allure result."""
+    if differences := differences_as_csv(summary):
+        yield DIFFERENCES, differences
+    if rows := service_times.table_rows(summary):
+        yield service_times.TITLE, _as_csv(service_times.COLUMNS, *rows)
+
+
+def _as_csv(*rows: tuple[str, ...]) -> str:
     text = io.StringIO()
-    rows = csv.writer(text, lineterminator="\n")
-    rows.writerow(("path", "before", "after", "class", "tolerated because"))
-    for item in summary.differences:
-        rows.writerow((item.path, item.before, item.after, item.klass, item.tolerated or ""))
+    csv.writer(text, lineterminator="\n").writerows(rows)
     return text.getvalue()
 
 
@@ -256,14 +154,9 @@ def html_description(summary: DrillSummary, directory: Path) -> str:
     if summary.proof:
         text.append(f"<p><b>Effect of the fault</b>: {escape(summary.proof)}</p>")
     text += _memory_paragraphs(recorded)
-    for name in (TIMELINE, RECOVERY):
-        picture = directory / f"{name}.png"
-        if picture.exists():
-            data = b64encode(picture.read_bytes()).decode()
-            source = f"data:image/png;base64,{data}"
-            text.append(f'<p><img alt="{name}" src="{source}" style="max-width:100%"></p>')
-    if rows := service_times.table_rows(summary):
-        text += [f"<p><b>{service_times.TITLE}</b></p>", _html_table(service_times.COLUMNS, *rows)]
+    if (picture := directory / f"{TIMELINE}.png").exists():
+        source = f"data:image/png;base64,{b64encode(picture.read_bytes()).decode()}"
+        text.append(f'<p><img alt="{TIMELINE}" src="{source}" style="max-width:100%"></p>')
     for title, parts in (("Real", summary.parts.real), ("Stand-ins", summary.parts.stand_in)):
         if parts:
             text.append(f"<p><b>{title}</b>: {escape('; '.join(parts))}</p>")

@@ -1,4 +1,4 @@
-"""What a test has added through Allure's API: its steps, attachments, labels and links.
+"""What a test has added through Allure's API: its steps, attachments, labels and description.
 
 They are stored in ``test/`` in the directory of each of its drills, so that later reports and the
 evidence pack have them.
@@ -6,6 +6,7 @@ evidence pack have them.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -55,8 +56,16 @@ class StoredStep(_Annotation):
 
 
 class ScenarioAnnotations(StoredStep):
-    """All annotations of one test. ``name`` is its title, and a link has a type, URL and name."""
+    """All annotations of one test. ``name`` is its title, and a link has a type, URL and name.
 
+    ``phase_starts`` has the start of each phase of the test's drills on the clock of its steps,
+    because the journal of a simulation has virtual times.
+    """
+
+    description: str = ""
+    description_html: str = ""
+    pytest_parameters: dict[str, str] = Field(default_factory=dict)
+    phase_starts: list[int] = Field(default_factory=list)
     labels: list[tuple[str, str]] = Field(default_factory=list)
     links: list[tuple[str, str, str]] = Field(default_factory=list)
 
@@ -80,12 +89,19 @@ def read_annotations(directory: Path) -> ScenarioAnnotations:
     return ScenarioAnnotations()
 
 
+def split_paragraphs(description: str) -> list[str]:
+    """Return the paragraphs of a docstring, each as one line."""
+    return [" ".join(text.split()) for text in re.split(r"\n\s*\n", description) if text.strip()]
+
+
 def add_annotations(body: Element, directory: Path) -> None:
     """Add a test's labels, steps and attachments to the page of one of its drills."""
     test = read_annotations(directory)
     title = [("title", test.name)] if test.name else []
+    description = [("description", text) for text in split_paragraphs(test.description)]
     links = [(kind, " ".join(dict.fromkeys((name, url)))) for kind, url, name in test.links]
-    table(body, "Labels of the test", (), [*title, *test.labels, *test.parameters.items(), *links])
+    rows = [*title, *description, *test.labels, *test.parameters.items(), *links]
+    table(body, "About the test", (), rows)
     steps = [(name, step.status or "unfinished", step.message) for name, step in test.walk()]
     table(body, "Steps of the test", ("step", "status", "message"), steps)
     for step in (test, *(step for _, step in test.walk())):

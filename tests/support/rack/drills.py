@@ -59,10 +59,10 @@ class Told:
         }
 
     def in_allure(self, status: str) -> dict[Named, str]:
-        """The same out of the Allure result's steps: one a promise, in it one a target."""
+        """The same out of the Allure step "assertions", which has each invariant's targets."""
         return {
             (step["name"].partition(":")[0], inner["name"]): inner["statusDetails"]["message"]
-            for step in self.allure["steps"]
+            for step in self.allure["steps"][-1].get("steps", ())
             for inner in step.get("steps", ())
             if inner["status"] == status and "message" in inner.get("statusDetails", {})
         }

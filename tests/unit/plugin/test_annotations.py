@@ -28,6 +28,7 @@ def shop():
 @allure.severity(allure.severity_level.BLOCKER)
 @allure.link("http://wiki.lab.test/shop", name="runbook")
 def test_orders(drill, shop):
+    'No order is lost.'
     with outage(drill):
         with allure.step("count orders"):
             log_in("owner", os.environ["SECRET"])
@@ -41,6 +42,7 @@ def test_other(drill):
 """
 KEPT = (
     "Orders survive",
+    "No order is lost.",
     "checkout",
     "blocker",
     "runbook",

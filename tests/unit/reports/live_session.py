@@ -38,12 +38,6 @@ def test_node_reboot(node):
     story = replace(story, node=node)
     directory = told.make(Path("reports/drills"), story, list(ENDS).index(node))
     observer, files = AllureObserver(), EvidenceFileWriter()
-    observer.phase_begin("guard", "reboot pve1?")
-    observer.note("armed: no objection")
-    observer.phase_end("guard", "done")
-    observer.phase_begin("judge", "invariants")
-    observer.note("pass guests-boot [maas]")
-    observer.phase_end("judge", "interrupted" if error else "done")
     files.drill_end(directory)
     observer.drill_end(directory)
     if error is not None:

@@ -17,10 +17,6 @@ def live(live_results: Path) -> tuple[Path, Results]:
     return live_results, live_session.by_node(live_results)
 
 
-def steps(result: dict[str, Any]) -> dict[str, str]:
-    return {step["name"]: step["status"] for step in result["steps"]}
-
-
 def test_drill_verdicts_map_to_allure_statuses(live: tuple[Path, Results]) -> None:
     found = {node: result["status"] for node, result in live[1].items()}
     assert found == {
@@ -31,35 +27,38 @@ def test_drill_verdicts_map_to_allure_statuses(live: tuple[Path, Results]) -> No
     }
 
 
-def test_allure_result_has_a_step_for_each_question_then_each_phase_then_each_invariant(
+def substeps(step: dict[str, Any]) -> dict[str, str]:
+    return {inner["name"].partition(";")[0]: inner["status"] for inner in step["steps"]}
+
+
+def test_allure_result_has_the_questions_below_recovery_and_the_invariants_below_assertions(
     live: tuple[Path, Results],
 ) -> None:
-    result = live[1]["failed"]
-    questions, (guard, judge, *promises) = result["steps"][:4], result["steps"][4:]
-    assert [(step["name"].partition(";")[0], step["status"]) for step in questions] == [
-        ("guests boot: 2 of 3", "failed"),
-        ("DNS resolves: 14 of 14", "passed"),
-        ("containers redeploy: 1 of 1", "passed"),
-        ("addresses stay: 7 of 7", "passed"),
-    ]
-    assert guard["name"] == "guard: reboot pve1?"
-    assert [step["name"] for step in guard["steps"]] == ["armed: no objection"]
-    assert judge["status"] == "broken"
-    assert judge["statusDetails"]["message"].strip() == "Unproven: judge was interrupted"
-    assert "steps" not in judge, "judgements are steps of their own"
-    assert {step["name"]: step["status"] for step in promises} == {
+    *earlier, recovery, assertions = live[1]["failed"]["steps"]
+    assert [step["name"] for step in earlier] == ["guards", "fault: reboot failed", "undo"]
+    assert recovery["status"] == assertions["status"] == "failed"
+    assert substeps(recovery) == {
+        "guests boot: 2 of 3": "failed",
+        "DNS resolves: 14 of 14": "passed",
+        "containers redeploy: 1 of 1": "passed",
+        "addresses stay: 7 of 7": "passed",
+    }
+    assert substeps(assertions) == {
         "guests-boot: 2 of 3 passed": "failed",
         "names-resolve: 14 of 14 passed": "passed",
         "containers-run: 1 of 1 passed": "passed",
         "addresses-stable: 7 of 7 passed": "passed",
         "nothing-else-changed: 0 of 1 passed": "failed",
     }
-    broken = next(step for step in promises[0]["steps"] if step["name"] == "k3s1")
-    assert broken["statusDetails"]["message"].startswith("Failed: stopped: pve1 has ended")
+    broken = next(step for step in assertions["steps"][0]["steps"] if step["name"] == "k3s1")
+    assert broken["statusDetails"]["message"].startswith("stopped: pve1 has ended")
 
 
-def test_unproven_invariant_has_the_allure_status_broken(live: tuple[Path, Results]) -> None:
-    assert steps(live[1]["idle"])["fault-bit: 0 of 1 passed"] == "broken"
+def test_fault_without_effect_and_refusal_are_broken_steps(live: tuple[Path, Results]) -> None:
+    idle = live[1]["idle"]
+    assert substeps(idle)["fault: reboot idle"] == "broken"
+    assert substeps(idle["steps"][-1])["fault-bit: 0 of 1 passed"] == "broken"
+    assert substeps(live[1]["refused"]) == {"guards": "broken"}
 
 
 def test_allure_result_has_the_labels_and_parameters_of_the_drill(

@@ -19,8 +19,10 @@ from blackstart.reports.drill.allure_results import (
     write_result,
 )
 from blackstart.reports.drill.allure_steps import html_description
+from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
-from blackstart.reports.drill.summary import summarise
+from blackstart.reports.drill.summary import summarise, summary_of
+from blackstart.reports.evidence.page import page
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
 from tests.unit.reports import live_session
@@ -56,16 +58,9 @@ def test_allure_status_matches_the_drill_verdict(tmp_path: Path, story: Story, s
 def test_allure_result_of_a_crashed_drill_shows_the_steps_before_the_crash(tmp_path: Path) -> None:
     result = made_up(tmp_path, told.CRASHED)
     phases = {step["name"]: step["status"] for step in result["steps"]}
-    assert phases == {
-        "guard": "passed",
-        "baseline": "passed",
-        "arm": "passed",
-        "inject": "broken",
-    }
-    assert (
-        result["steps"][-1]["statusDetails"]["message"]
-        == "the journal does not record the end of this phase"
-    )
+    assert phases == {"guards": "passed", "fault: reboot pve1": "broken"}
+    message = result["steps"][-1]["statusDetails"]["message"]
+    assert message == "the journal does not record the end of this step"
     assert result["stop"] - result["start"] == 18_300
     assert "stops in phase inject" in result["statusDetails"]["message"]
     names = [item["name"] for item in result["attachments"]]
@@ -86,6 +81,16 @@ def test_rebuilt_and_live_allure_results_of_a_drill_have_the_same_ids(
         for result in (ours, live)
     ]
     assert counted[0] == counted[1]
+
+
+@pytest.mark.usefixtures("without_pictures")
+def test_result_of_an_earlier_format_that_does_not_apply_is_not_shown_as_passed(tmp_path) -> None:
+    absent = told.good("no-guests", "on pve1", "not applicable: no guest ran here")
+    result = made_up(tmp_path, Story(extra=(absent,)))
+    statuses = {step["name"]: step["status"] for step in result["steps"][-1]["steps"]}
+    assert statuses["no-guests: not applicable"] == "skipped"
+    recorded = read_directory(tmp_path / "drills" / str(drill_of(result)))
+    assert "<td>n/a</td>" in page(recorded, summary_of(recorded))
 
 
 def test_allure_attachments_exist_in_the_results_directory(tmp_path: Path) -> None:

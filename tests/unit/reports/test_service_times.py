@@ -6,10 +6,11 @@ import pytest
 
 from blackstart.loader.inventory import load
 from blackstart.model.results.host_comparison import HostStateDiff
-from blackstart.reports.drill.allure_steps import html_description
+from blackstart.reports.drill.allure_steps import html_description, list_tables
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of, recovery_s
 from blackstart.reports.drill.previous_times import past_drill
+from blackstart.reports.drill.service_times import TITLE
 from blackstart.reports.drill.summary import summary_of, write_summary
 from blackstart.reports.drill.terminal import LabelledOutputLine, brief_result_lines, lines
 from blackstart.reports.drill.timeline_table import timeline_of
@@ -35,8 +36,9 @@ def test_reported_recovery_time_includes_a_service_that_recovers_later_than_all_
     assert "everything was back 95s after the fault began" in output
     for html in (page(recorded, summary), html_description(summary, recorded.directory)):
         assert "the last was nginx on pve1" in html
-        assert ">91s to 95s</td>" in html
-        assert ">82s to 95s</td>" in html, "nginx was down once pve1 stopped responding"
+    for table in (page(recorded, summary), dict(list_tables(summary))[TITLE]):
+        assert "91s to 95s" in table
+        assert "82s to 95s" in table, "nginx was down once pve1 stopped responding"
     timeline = timeline_of(recorded, summary)
     assert (timeline.lanes[0].name, timeline.lanes[0].figure) == ("nginx", "≤ 95s")
     assert timeline.scale.ended - timeline.scale.zero == 95

@@ -5,7 +5,6 @@ The fault hits a simulated site with a virtual clock, and the suite's commands g
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -20,7 +19,9 @@ from blackstart.errors import Refusal
 from blackstart.observe.suites.model import PytestSuite
 from blackstart.observe.suites.run import run_suite
 from blackstart.practice.simulation.world import SimulatedSiteState
-from blackstart.reports.drill.allure_live import AllureObserver
+from blackstart.reports.drill.allure_stages import allure_phase_steps
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.verify.verification import open_failures
 from tests.support.drills.command_line import run
@@ -139,27 +140,14 @@ def test_plan_does_not_run_the_suite(run_drill, sshd):
     assert sshd.logins() == 0
 
 
-def test_allure_has_a_step_with_the_status_of_each_test(pytester, tmp_path):
-    pytester.makepyfile(
-        f"""
-        from {AllureObserver.__module__} import AllureObserver
-        from blackstart.drills.safety.options import ProgressMessage
-        from blackstart.observe.suites.model import SuiteTestOutcome
-
-        def test_it():
-            for it in SuiteTestOutcome:
-                AllureObserver().note(ProgressMessage(it.value, outcome=it, message="why"))
-        """
-    )
-    pytester.runpytest_subprocess(f"--alluredir={tmp_path}/allure").assert_outcomes(passed=1)
-    (result,) = (tmp_path / "allure").glob("*-result.json")
-    steps = {it["name"]: it["status"] for it in json.loads(result.read_text())["steps"]}
-    assert steps == {
-        "passed": "passed",
-        "failed": "failed",
-        "skipped": "skipped",
-        "unproven": "broken",
-    }
+def test_allure_has_a_step_with_the_status_of_each_test(harness, run_drill):
+    with pytest.raises(DrillUnproven):
+        run_drill("ready", "absent", budget_s=200.0)
+    recorded = read_directory(next(harness.drills.iterdir()))
+    stages = allure_phase_steps(recorded, summary_of(recorded), iter(()))
+    verdicts = {step.title: step.verdict for stage in stages for step in stage.steps}
+    assert verdicts[f"{TEST} before the fault: passed"] == "pass"
+    assert verdicts[f"{TEST} after the fault: skipped"] is None
 
 
 def test_missing_suite_is_a_usage_error(tmp_path):
