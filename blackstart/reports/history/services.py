@@ -49,11 +49,12 @@ def service_rows(
     site: StoredSiteStatus, host: str, survival: ServiceSurvivalTable
 ) -> list[ServiceStatusRow]:
     """Return a host's services, the worst first. Their results in drills come from ``survival``."""
-    wrong = [
-        it
-        for it in site.findings
-        if it.target == host and it.verdict is not Verdict.PASS and it.severity is Severity.CRITICAL
-        if it.origin is not FindingOrigin.DRILL or it.services
+    critical = [
+        finding
+        for finding in site.findings
+        if finding.target == host and finding.severity is Severity.CRITICAL
+        if finding.verdict is not Verdict.PASS
+        if finding.origin is not FindingOrigin.DRILL or finding.services
     ]
     at = site.book.verified
     drilled = {
@@ -61,7 +62,7 @@ def service_rows(
     }
     rows = {}
     for name in site.services.get(host, {}):
-        problems = (_finding_row(site, host, name, wrong), _drill_problem_row(drilled.get(name)))
+        problems = (_finding_row(site, host, name, critical), _drill_problem_row(drilled.get(name)))
         problem = min(filter(None, problems), key=_worst_first, default=None)
         rows[name] = problem or _proof_row(site, host, name, drilled.get(name))
     for row in survival.rows:
@@ -87,18 +88,19 @@ def _worst_first(row: ServiceStatusRow) -> int:
 
 
 def _finding_row(
-    site: StoredSiteStatus, host: str, name: str, wrong: list[Finding]
+    site: StoredSiteStatus, host: str, name: str, problems: list[Finding]
 ) -> ServiceStatusRow | None:
     """Return the problem of a service that the host's findings name, if there is one."""
-    at, own = site.book.verified, [it for it in wrong if name in it.affected]
-    if blockers := [it for it in own if it in site.blockers]:
-        is_now = any(it.check == CAME_BACK for it in blockers)
+    at = site.book.verified
+    findings = [finding for finding in problems if name in finding.affected]
+    if blockers := [finding for finding in findings if finding in site.blockers]:
+        is_now = any(finding.check == CAME_BACK for finding in blockers)
         return ServiceStatusRow(
             name, Verdict.FAIL, "broken now" if is_now else "may not come back", at
         )
-    if any(it.verdict is Verdict.FAIL for it in own):
+    if any(finding.verdict is Verdict.FAIL for finding in findings):
         return ServiceStatusRow(name, Verdict.UNPROVEN, "has an accepted finding", at)
-    if own or any(it.because and it.because.name == host for it in wrong):
+    if findings or any(finding.because and finding.because.name == host for finding in problems):
         return ServiceStatusRow(name, Verdict.UNPROVEN, "could not be checked", at)
     return None
 
@@ -133,17 +135,19 @@ def _proof_row(
     if passed := [result.started for result in reboots if result.outcome in CAME_BACK_IN_DRILL]:
         return ServiceStatusRow(name, Verdict.PASS, "came back in a drill", max(passed))
     since = site.services[host][name]
-    clean = (it for it in site.book.boots if (it.host, it.verdict) == (host, Verdict.PASS))
+    clean = (boot for boot in site.book.boots if (boot.host, boot.verdict) == (host, Verdict.PASS))
     if boots := [boot.at for boot in clean if name not in boot.started_later and since <= boot.at]:
         return ServiceStatusRow(name, Verdict.PASS, "came back from a reboot", max(boots))
-    results = next((it.results for it in site.hosts if it.name == host), {})
+    results = next((node.results for node in site.hosts if node.name == host), {})
     twin = results.get(VerificationMethod.TWIN)
     if twin and twin.verdict is Verdict.PASS and since <= twin.at + _ROUNDING:
         return ServiceStatusRow(name, Verdict.PASS, "ran in a twin", twin.at)
     if unproven := next(filter(_is_unproven, reboots), None):
         return ServiceStatusRow(name, Verdict.UNPROVEN, unproven.cause, unproven.started)
-    is_node = host in site.inventory.nodes
-    if not (VerificationMethod.CHECKS in results if is_node else site.verified.runs):
+    is_checked = host in site.verified.checks or (
+        host not in site.inventory.nodes and site.verified.runs
+    )
+    if not is_checked:
         return ServiceStatusRow(name, Verdict.UNPROVEN, "running; not verified yet", None)
     return ServiceStatusRow(name, Verdict.PASS, "running; checks only", site.book.verified)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
@@ -23,7 +22,7 @@ from blackstart.reports.drill.directory import read_subjects
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.findings.store import FindingStore, load_current_findings
 from blackstart.reports.survival.affected import FaultScope
-from blackstart.reports.survival.changes import describe_change
+from blackstart.reports.survival.cells import results_by_service
 from blackstart.reports.survival.failures import DrillFindings
 from blackstart.reports.survival.machines import (
     ObservedMachine,
@@ -39,7 +38,6 @@ from blackstart.reports.survival.model import (
     ServiceOutcome,
     ServiceSurvivalRow,
     ServiceSurvivalTable,
-    importance,
 )
 from blackstart.reports.survival.outcomes import DrillOutcomes, declared_service
 from blackstart.reports.survival.providers import find_provider
@@ -104,7 +102,7 @@ def _build(
 
     subjects = subjects_of(inventory) if inventory else _latest_subjects(stored)
     current = dict(_current_machines(latest, subjects))
-    results = _results_by_service(drills, states, findings)
+    results = results_by_service(drills, states, findings)
     services = {ServiceId(host, name) for host in current for name in current[host].services}
     services |= {service for subject in subjects if (service := declared_service(subject))}
     services |= {
@@ -211,78 +209,6 @@ def _current_machines(
             guest = f"guest {name}"
             if not machine.parent or f"guest/{name}" in declared or machines[host].has(guest):
                 yield name, machine
-
-
-def _results_by_service(
-    drills: Sequence[DrillOutcomes],
-    states: Sequence[Mapping[str, ObservedMachine]],
-    findings: DrillFindings,
-) -> dict[ServiceId, dict[str, tuple[ServiceDrillResult, ...]]]:
-    """Return each service's results by column. ``states`` begins with those of the ``drills``.
-
-    Once a scenario has concerned a service, its later runs do too: a client that failed in one run
-    may have had no open connection before the next. A result is unproven only until its drill is
-    repeated.
-    """
-    newest = {
-        (drill.summary.scenario, drill.reach.column, drill.targets): drill for drill in drills
-    }
-    series: dict[tuple[ServiceId, str, str, str], list[int]] = defaultdict(list)
-    for index, drill in enumerate(drills):
-        is_repeated = newest[drill.summary.scenario, drill.reach.column, drill.targets] is not drill
-        for service, (outcome, _) in drill.outcomes.items():
-            key = (
-                service,
-                drill.reach.column,
-                drill.summary.scenario,
-                drill.reach.target_for(service),
-            )
-            if is_repeated and outcome is ServiceOutcome.UNPROVEN:
-                continue
-            if key in series or drill.concerns(service):
-                series[key] = [
-                    old for old in series[key] if _outlasts(drills[old], drill, service, findings)
-                ]
-                series[key].append(index)
-    cells: dict[ServiceId, dict[str, list[ServiceDrillResult]]] = defaultdict(
-        lambda: defaultdict(list)
-    )
-    for (service, column, *_), indexes in series.items():
-        for index in indexes:
-            update: dict[str, object] = {"changed": _first_change(service, states[index:])}
-            result = drills[index].result_for(service)
-            if result.outcome is ServiceOutcome.FAILED:
-                if findings.is_disproved(drills[index]):
-                    continue
-                update["finding"] = findings.state_of(drills[index], service)
-            cells[service][column].append(result.model_copy(update=update))
-    return {
-        service: {column: tuple(sorted(cell, key=importance)) for column, cell in own.items()}
-        for service, own in cells.items()
-    }
-
-
-def _outlasts(
-    earlier: DrillOutcomes, later: DrillOutcomes, service: ServiceId, findings: DrillFindings
-) -> bool:
-    """Return whether a service's result still counts after a later drill of the same scenario."""
-    old, new = earlier.outcomes[service][0], later.outcomes[service][0]
-    if new is ServiceOutcome.UNPROVEN:
-        return True
-    if old is not ServiceOutcome.FAILED and new is ServiceOutcome.FAILED:
-        return False
-    if findings.open_ids(earlier, service) - findings.open_ids(later, service):
-        return True
-    return not later.summary.strength.covers(earlier.summary.strength)
-
-
-def _first_change(service: ServiceId, states: Sequence[Mapping[str, ObservedMachine]]) -> str:
-    """Return how a service has changed since the first of these states."""
-    if service.host not in states[0]:
-        return ""
-    earlier = states[0][service.host]
-    later = (machines[service.host] for machines in states[1:] if service.host in machines)
-    return next(filter(None, (describe_change(service.name, earlier, own) for own in later)), "")
 
 
 def _notable_services(
