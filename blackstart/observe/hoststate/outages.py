@@ -13,7 +13,6 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
@@ -94,7 +93,7 @@ def time_fault(
     """
     last = readings[-1]
     before = _steady(last.result.before)
-    targets = {_name_of_key(key) for key in interrupted}
+    targets = {key.replace("podman ", "container ") for key in interrupted}
     views = [_view(reading, began_at, targets) for reading in readings]
     lost = {_service_of(loss.problem) for loss in last.result.losses} - {""}
     lost |= {_service_of(problem) for problem in _problems(last)} & before.keys()
@@ -114,7 +113,9 @@ def time_fault(
         outage = _lasting_outage(name, views) if name in lost else _ended_outage(name, views)
         if outage is not None and not (rebooted or name in lost or name in failed):
             has_crashed = name in before and final[name].restarts > before[name].restarts
-            has_restarted = has_crashed or name in targets
+            has_restarted = has_crashed or (
+                name in targets and _has_new_start(name, before, views[-1])
+            )
             if has_restarted and outage.lower_s <= 0:
                 outage = outage.model_copy(update={"upper_s": _latest_start_s(name, views)})
             is_after_fault = outage.upper_s if has_restarted else outage.lower_s
@@ -159,10 +160,11 @@ def has_open_outage(reading: TimedHostRead) -> bool:
     return bool(_view(reading, 0.0).failing)
 
 
-def _name_of_key(key: str) -> str:
-    """Return the name under which a service is timed, which is the same for each engine."""
-    name, manager = split_service_key(key)
-    return name if manager == "systemd" else f"container {name}"
+def _has_new_start(name: str, before: _Processes, view: _ServicesSnapshot) -> bool:
+    """Return whether a service's start is later than any that its age before the fault allows."""
+    age_s = before[name].age_s if name in before else None
+    started_s = view.started_s(name)
+    return age_s is not None and started_s is not None and started_s > 1 - age_s
 
 
 def _booted_at(readings: Sequence[TimedHostRead]) -> float | None:

@@ -210,3 +210,9 @@ def test_podman_container_is_timed_by_the_start_of_its_process():
     reading = TimedHostRead(FAULT_AT + 40, FAULT_AT + 43, result)
     last = time_fault([reading], FAULT_AT, 90, is_target=True).services[0]
     assert (last.service, last.upper_s) == ("container wiki", 25)
+
+
+def test_start_shortly_before_the_fault_is_not_taken_for_a_restart():
+    reads = readings({90: {"boot": "old", "started_s": -1}}, host(0, -1, boot="old"))
+    outages = time_fault(reads, FAULT_AT, 90, is_target=True, interrupted=["nginx.service"])
+    assert (outages.services, outages.untimed) == ((), ("nginx",))
