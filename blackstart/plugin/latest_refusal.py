@@ -11,7 +11,7 @@ from blackstart.errors import JournalError
 
 
 def read_latest_refusals(site: str, options: DrillOptions, skipped: Collection[str]) -> list[str]:
-    """Return why the latest run or plan of a scenario was refused, without the ``skipped`` guards.
+    """Return why the latest run of a scenario was refused, without the ``skipped`` guards.
 
     The reasons may also come from planning the fault, or from the wait for a steady state.
     """
