@@ -91,7 +91,7 @@ def output(tmp_path_factory):
     home = tmp_path_factory.mktemp("project")
     (home / "home.yaml").write_text(INVENTORY)
     (home / "test_own.py").write_text(SCENARIOS)
-    options = "--simulated", "--inventory=home.yaml", "-qq", "--drill-log=drill.log"
+    options = "--simulated", "--inventory=home.yaml", "--no-report", "--tb=no", "-rN"
     ran = run(home, "pytest", "test_own.py", *options)
     assert "Traceback" not in ran.said
     sections = re.split(r"^drill +test_(\w+) .*", ran.said, flags=re.MULTILINE)

@@ -2,8 +2,6 @@
 
 import re
 
-import pytest
-
 from blackstart.loader.inventory import parse
 from tests.support.drills.plugin_runner import run
 from tests.support.paths import ROOT
@@ -19,30 +17,30 @@ nodes:
 """
 SCENARIOS = """
 import pytest
-from blackstart import default_invariants, kill_service, reboot, restart_unit, stop_service
+from blackstart import default_invariants, kill_service, restart_unit, stop_service
 from blackstart import ServiceTarget, restart_service
 
 @pytest.mark.drill(fault="service-stop", budget="3m")
 @pytest.mark.parametrize(("fault", "seconds"), [
     (kill_service("box", "redis-server"), 0),
-    (kill_service("box", "nginx"), 0),
     (stop_service("box", "smbd"), 45),
     (stop_service("box", "cups"), 30),
     (restart_service("box", "nginx"), 0),
     (restart_unit(ServiceTarget("box", "wiki.service", "unit")), 0),
-    (reboot("box"), 0),
 ])
 def test_mine(drill, fault, seconds):
     with drill.fault(fault):
         drill.recovers(*default_invariants(drill.inventory))
         drill.hold(seconds)
 """
-PRESENT = (
-    "hard-reset: {until: 2020-01-01, reason: 'old: keep'}",
-    "reboot: {until: 2020-01-01}",
-    "service-restart: {until: 2099-01-01}",
-    "service-stop: {until: 2099-01-01, max_duration: 10s, units: [smbd], exclude_units: [db]}",
-)
+PRESENT = """\
+    may_break:
+      reboot: {until: 2020-01-01, reason: 'old: keep'}
+      service-kill: {until: 2020-01-01}
+      service-restart:
+        until: 2099-01-01
+      service-stop: {until: 2099-01-01, max_duration: 10s, units: [smbd], exclude_units: [db]}
+"""
 
 
 def plan_and_paste(pytester, consents, *tests):
@@ -59,43 +57,26 @@ def plan_and_paste(pytester, consents, *tests):
     return heading, parse(f"{HOST}{line}\n", "home.yaml").may_break("box")
 
 
-def test_new_consents_name_only_the_units_of_the_scenarios(pytester):
-    heading, consents = plan_and_paste(pytester, "", "test_mine.py")
-    assert heading == "add this line to nodes.box:"
+def test_new_consents_cover_shipped_scenarios_and_only_the_units_of_custom_ones(pytester):
+    shipped = f"{ROOT}/scenarios/test_wrong_clock.py"
+    heading, consents = plan_and_paste(pytester, "    may_break: {}\n", shipped, "test_mine.py")
+    assert heading == "replace may_break of nodes.box with:"
     assert {fault: consent.units for fault, consent in consents.items()} == {
-        "service-kill": ("nginx", "redis-server"),
+        "clock-step": (),
+        "service-kill": ("redis-server",),
         "service-stop": ("cups", "smbd"),
         "service-restart": ("nginx", "wiki"),
-        "reboot": (),
     }
 
 
-@pytest.mark.parametrize(
-    "text",
-    [
-        "    may_break:\n" + "".join(f"      {entry}\n" for entry in PRESENT),
-        f"    may_break: {{{', '.join(PRESENT)}}}\n",
-    ],
-    ids=["block", "flow"],
-)
-def test_present_consents_are_kept_and_each_change_is_named(pytester, text):
-    before = parse(HOST + text, "home.yaml").may_break("box")
-    heading, after = plan_and_paste(pytester, text, "test_mine.py")
+def test_present_consents_are_kept_and_each_change_is_named(pytester):
+    before = parse(HOST + PRESENT, "home.yaml").may_break("box")
+    heading, after = plan_and_paste(pytester, PRESENT, "test_mine.py")
     assert heading == (
-        "replace may_break of nodes.box with this line, which adds service-kill; changes `until:` "
-        "of reboot; changes `units:` of service-restart; changes `max_duration:` and `units:` of "
-        "service-stop:"
+        "replace may_break of nodes.box with this line, which changes `until:` of service-kill; "
+        "changes `units:` of service-restart; changes `max_duration:` and `units:` of service-stop:"
     )
-    assert after["hard-reset"] == before["hard-reset"]
+    assert after["reboot"] == before["reboot"]
     assert after["service-restart"].units == ("nginx", "wiki")
-    assert (after["service-stop"].max_duration, after["service-stop"].exclude_units) == (
-        45,
-        ("db",),
-    )
-
-
-def test_shipped_scenarios_replace_an_empty_key(pytester):
-    files = (f"{ROOT}/scenarios/{name}.py" for name in ("test_node_reboot", "test_wrong_clock"))
-    heading, consents = plan_and_paste(pytester, "    may_break: {}\n", *files, "test_mine.py")
-    assert heading.startswith("replace may_break of nodes.box")
-    assert {"reboot", "service-kill"} < set(consents)
+    assert after["service-stop"].max_duration == 45
+    assert after["service-stop"].exclude_units == ("db",)

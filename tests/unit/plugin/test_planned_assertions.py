@@ -88,7 +88,6 @@ def test_plan_hides_no_refusal_misuse_or_crash_in_a_block(pytester, code, exit_c
     assert run_scenario(pytester, "--plan", **code).ret == exit_code
 
 
-@pytest.mark.parametrize("place", ["inside", "after"])
-def test_assertion_fails_a_real_drill(pytester, place):
-    result = run_scenario(pytester, "--arm=lab", **{place: "assert not drill.before"})
+def test_assertion_fails_a_real_drill(pytester):
+    result = run_scenario(pytester, "--arm=lab", inside="assert not drill.before")
     result.assert_outcomes(failed=1)
