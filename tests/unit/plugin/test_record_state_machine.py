@@ -215,6 +215,14 @@ TestOwnerTests.settings = settings(
 )
 
 
+def test_failure_shows_in_each_view_although_the_last_test_of_its_run_passed(request):
+    machine = OwnerTests()
+    request.addfinalizer(machine.teardown)
+    machine.fails_before_another_passes(TESTS[0], "teardown")
+    machine.latest_run_has_the_worst_verdict_of_its_tests()
+    machine.no_service_is_greener_than_its_verdict()
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("case", CASES, ids="-".join)
 def test_each_problem_outlasts_the_pass_of_a_namesake(case, request):
