@@ -67,13 +67,9 @@ def allure_phase_steps(
         _add_results(stages[GUARDS], refusals)
     if FAULT in stages:
         stages[FAULT].title += f": {summary.fault} {', '.join(summary.targets)}"
-    if UNDO in stages:
-        failures = (
-            result
-            for result in summary.invariants
-            if result.name == EngineVerdictReason.NOT_REVERTED
-        )
-        _add_results(stages[UNDO], [*map(_judgement_step, failures)])
+    for failure in summary.judgements_with(Verdict.FAIL):
+        if failure.name == EngineVerdictReason.NOT_REVERTED and UNDO in stages:
+            _add_results(stages[UNDO], [_judgement_step(failure)])
     if RECOVERY in stages:
         _describe_recovery(stages[RECOVERY], recorded, summary)
     judgements = [
@@ -188,5 +184,5 @@ def _recover_steps(entries: tuple[DrillJournalEntry, ...]) -> Iterator[AllureSte
         verdict = (
             Verdict.PASS if holds and entries[-1].step == "recover.ended" else Verdict.UNPROVEN
         )
-        title = f"{UNDO}: later, by blackstart recover"
+        title = f"{UNDO}: reverted later by blackstart recover"
         yield AllureStep(title, verdict, "", entries[0].wall, entries[-1].wall, [], entries[0].wall)
