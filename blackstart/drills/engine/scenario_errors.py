@@ -6,6 +6,7 @@ import re
 import sys
 import sysconfig
 from collections.abc import Iterator
+from itertools import filterfalse
 from textwrap import shorten
 from traceback import walk_stack, walk_tb
 from types import FrameType
@@ -30,6 +31,8 @@ MAX_REASON = 2000
 MAX_SUMMARY = 160
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _DETAIL = re.compile(r"\+ (where|and) .*|assert False")
+_NESTED_DETAIL = re.compile(r" *\+ {3,}(where|and) ")
+"""Matches pytest's explanation of a value that is part of another explanation."""
 _LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"), "<")
 
 
@@ -133,7 +136,8 @@ def _describe(error: BaseException) -> str:
 
 def _as_one_line(text: str) -> str:
     """Join the lines of an error. pytest's "where" lines matter only without the user's message."""
-    lines = [" ".join(line.split()) for line in text.splitlines() if line.strip()]
+    outer_lines = filterfalse(_NESTED_DETAIL.match, text.splitlines())
+    lines = [" ".join(line.split()) for line in outer_lines if line.strip()]
     if not text.startswith("assert "):
         lines = [line for line in lines if not _DETAIL.fullmatch(line)]
     return "; ".join(lines)

@@ -8,6 +8,7 @@ from textwrap import dedent, indent
 import pytest
 
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
+from blackstart.drills.engine.scenario_errors import judge_error
 from blackstart.drills.engine.source import parse_source_file
 from blackstart.drills.safety.journal import read as read_journal
 from blackstart.drills.safety.open_faults import open_faults
@@ -730,3 +731,13 @@ def test_star_import_of_the_package_provides_the_names_needed_to_write_a_scenari
     names: dict[str, object] = {}
     exec("from blackstart import *", names)
     assert {"reboot", "default_invariants", "Drill"} <= names.keys()
+
+
+def test_reason_of_a_bare_assertion_keeps_only_the_outer_explanation():
+    with pytest.raises(AssertionError) as caught:
+        assert Path("/no/such").joinpath("file").exists()
+
+    reason = judge_error(caught.value, "db").reason
+
+    assert reason.startswith("assert False; + where False = ")
+    assert reason.count("where") == 1
