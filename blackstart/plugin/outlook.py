@@ -104,7 +104,8 @@ class RunPrecheckPlugin:
             )
             yield RunRefusalReason(key=f"{item.name} consent", text=text)
             return
-        terms = terms_of(item, is_unattended=True)
+        # No merged consent block follows an outlook, so each refusal must contain its own remedy.
+        terms = replace(terms_of(item, is_unattended=True), use_consent=None)
         refusals = dict(_run_guards(item, fault, site, terms))
         # The remedy for `practised` is an attended run, which the other guards must admit.
         for guard in sorted(refusals, key=lambda name: name == "practised"):
