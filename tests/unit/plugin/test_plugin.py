@@ -299,7 +299,7 @@ def test_an_optional_drill_without_consent_is_left_out(
     result = run(pytester, "-k", chosen, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == code
     result.stdout.fnmatch_lines(
-        ["skipped * consents to cpu-load *", "consent *cpu-load: {until: *"]
+        ["skipped * consents to cpu-load *", "consent *", "*may_break: *cpu-load: {until: *"]
     )
 
 

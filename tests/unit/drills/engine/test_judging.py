@@ -20,6 +20,7 @@ class Drill:
 
     def __init__(self):
         self.clock, self.inventory, self.now = self, site(), 1000.0
+        self.simulated = False
         self.notes, self.steps, self.judged = [], {}, []
         self.note, self.evaluator = self.notes.append, InvariantEvaluator(self, self)
 

@@ -139,7 +139,7 @@ def test_guest_that_is_slow_by_itself_is_late_without_another_cause(run_drill):
 def test_undeclared_service_that_the_delay_makes_late_fails_the_drill(run_drill, monkeypatch):
     outage = ServiceOutage(service="guest files", down_s=3, lower_s=320, upper_s=321)
     host = HostOutages(host="a1", budget_s=300, services=(outage,))
-    monkeypatch.setattr(ServiceOutageTimer, "outages", lambda *_: [host])
+    monkeypatch.setattr(ServiceOutageTimer, "outages", lambda *_, **__: [host])
     summary, output = run_drill(0, FORCED)
     assert failures_of(summary)["reboot-time", "a1"].evidence == ("late: files",)
     assert "late: files; last: files" in output

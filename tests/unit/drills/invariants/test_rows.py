@@ -58,7 +58,7 @@ def judge(before, after, invariants=FOUR, inventory=BARE):
         record_judgement=judgements.append,
         record_unproven=lambda reason, *_: reasons.append(reason),
     )
-    site = SimpleNamespace(clock=SimpleNamespace(wall=lambda: 0))
+    site = SimpleNamespace(clock=SimpleNamespace(wall=lambda: 0), simulated=False)
     evidence = replace(good(), inventory=inventory)
     InvariantEvaluator(site, log).judge(
         invariants, evidence, {"a1": HostStatesAroundFault(before, after)}

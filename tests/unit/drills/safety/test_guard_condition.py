@@ -156,7 +156,7 @@ class TestDrift:
         said = refusal("drift", drifted(request_for(tmp_path), CommandResult(1, "", "I/O error\n")))
         assert (
             said == "could not determine whether an incident replay has modified the rack "
-            "(a2: I/O error)"
+            "(a2: I/O error (exit code 1))"
         )
 
     def test_leftover_misconfiguration_check_passes_on_a_real_site_outside_the_test_lab(
