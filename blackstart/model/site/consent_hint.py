@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from datetime import date, timedelta
 
-from blackstart.model.faults.parameters import Value
+from blackstart.model.faults.parameters import UNITS, Value
+from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.inventory import Inventory
 
@@ -31,7 +32,17 @@ def consent_block(inventory: Inventory, host: str, wanted: WantedFaults, today: 
     heading = _describe_place(inventory, host)
     if present and changes:
         heading += f" this line, which {changes}"
+    added = (fault for fault in wanted if fault not in present)
+    if unlimited := [fault for fault in added if _allows_any_unit(fault, consents[fault])]:
+        faults = ", ".join(unlimited)
+        heading += f" (without `units:`, {faults} lets your own scenarios break any unit)"
     return f"{heading}:\n    {_format_line(consents)}"
+
+
+def _allows_any_unit(fault: str, consent: Consent) -> bool:
+    """Return whether a consent lacks ``units:``, although a scenario chooses the fault's unit."""
+    kind = kind_of(fault)
+    return UNITS in kind.parameters and not kind.kills and not consent.units
 
 
 def _extend(

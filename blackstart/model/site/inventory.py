@@ -693,7 +693,8 @@ class Inventory(InventorySection):
     """A ``.prom`` file for Prometheus's textfile collector, written after each drill and
     ``verify``."""
     page: PageFile | None = None
-    """An ``.html`` file for the status page, written after each drill and ``verify``."""
+    """An ``.html`` file for the status page, written after each drill and ``verify``. Its path
+    must begin with ``/`` or ``~/``."""
     mqtt: Reference | None = None
     """A reference to the URL of an MQTT broker (``mqtts://USER:PASSWORD@HOST``). Results are
     published there for Home Assistant after each drill and ``verify``."""

@@ -102,6 +102,9 @@ def _annotate(result: dict[str, Any], drill: ReportedDrill, latest: LatestDrillR
     if later := latest.later:
         text = f"{format_minute(later.started)}: {later.qualified_reason}"
         parameters.append({"name": "newest run", "value": text, "excluded": True})
+        if drill.verdict is Verdict.PASS and later.verdict is not Verdict.PASS:  # a refusal
+            result["status"] = STATUS[later.verdict]
+            result["statusDetails"] = {"message": f"{text}\nThe steps are of the last pass."}
     if drill.verdict is not Verdict.PASS:
         details = result.setdefault("statusDetails", {})
         details.setdefault("message", drill.reason)

@@ -87,12 +87,14 @@ class FixtureStepsPlugin:
 
     @allure_commons.hookimpl(tryfirst=True)
     def report_container(self, container: TestResultContainer) -> None:
-        """Omit the fixtures that have nothing to show."""
+        """Omit the fixtures that have nothing to show; pytest's own finalizers have no status."""
         for fixtures in (container.befores, container.afters):
             fixtures[:] = [
                 fixture
                 for fixture in fixtures
-                if fixture.steps or fixture.attachments or fixture.status != Status.PASSED
+                if fixture.steps
+                or fixture.attachments
+                or fixture.status not in (None, Status.PASSED)
             ]
 
     def _move_to_test(self) -> None:

@@ -8,6 +8,7 @@ from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
 from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.results.finding import Finding
 from blackstart.model.results.fixes import (
     for_pasting,
     label_of,
@@ -104,7 +105,7 @@ def page(sites: Sequence[StoredSiteStatus], now: datetime) -> str:
         _add_banner(section, site, now)
         tiles = _add_element(section, "div", "tiles")
         for host in site.hosts:
-            _add_host_tile(tiles, host)
+            _add_host_tile(tiles, host, site.decision.unseen if site.decision else ())
         _add_findings_section(section, site)
         _add_clusters_section(section, site)
         survival = ServiceSurvivalTable(site=site.inventory.site)
@@ -141,8 +142,14 @@ def _add_banner(parent: Element, site: StoredSiteStatus, now: datetime) -> None:
         paragraph(banner, shorten_reason(headline.detail))
     if any(it.open_faults and not it.simulated for ln in site.history.lines for it in ln.attempts):
         _add_command_hint(banner, "Revert it: ", "recover", site)
-    elif not site.verified.runs and headline.verdict is Verdict.UNPROVEN:
+    elif not site.verified.runs and _lacks_host_results(site):
         _add_command_hint(banner, "Check the hosts: ", "verify", site)
+
+
+def _lacks_host_results(site: StoredSiteStatus) -> bool:
+    """Return whether the banner is unproven for a reason that ``verify`` could remove."""
+    headline = site.headline
+    return bool(site.problems) and headline.verdict is Verdict.UNPROVEN and not headline.of_drills
 
 
 def _add_command_hint(parent: Element, label: str, words: str, site: StoredSiteStatus) -> None:
@@ -150,7 +157,8 @@ def _add_command_hint(parent: Element, label: str, words: str, site: StoredSiteS
     _add_element(_add_element(parent, "p", text=label), "code", text=command)
 
 
-def _add_host_tile(parent: Element, host: HostTestHistory) -> None:
+def _add_host_tile(parent: Element, host: HostTestHistory, unproven: Sequence[Finding]) -> None:
+    """Add a host's tile. ``unproven`` has the site's checks without a result, for any operation."""
     tile = _add_element(parent, "div", "card tile", verdict=host.verdict)
     _add_element(tile, "h2", text=host.name)
     decisive = host.result
@@ -166,9 +174,15 @@ def _add_host_tile(parent: Element, host: HostTestHistory) -> None:
         if found is None and method is VerificationMethod.REBOOT:
             continue
         kind = "decides" if method is host.deciding_test_method else ""
-        cell = _add_element(methods, "div", kind, verdict=found.verdict if found else NONE)
+        verdict = found.verdict if found else NONE
+        text = found.verdict.value if found else "not run"
+        gaps = sum(finding.target == host.name for finding in unproven)
+        if method is VerificationMethod.CHECKS and verdict is Verdict.PASS and gaps:
+            verdict = Verdict.UNPROVEN
+            text = f"pass for a reboot; {gaps} unproven"
+        cell = _add_element(methods, "div", kind, verdict=verdict)
         _add_element(cell, "dt", text=method.capitalize())
-        _add_element(cell, "dd", text=found.verdict.value if found else "not run")
+        _add_element(cell, "dd", text=text)
         if found is not None:
             _add_element(cell, "dd", text=f"{found.at.astimezone(UTC):%Y-%m-%d}").set(
                 "title", format_minute(found.at)

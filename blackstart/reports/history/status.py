@@ -185,13 +185,15 @@ class StoredSiteStatus:
         else:
             text = f"{subject} booted{', some' * (len(set(methods)) > 1)} as a twin"
             detail += ". A twin does not test the hardware."
-        if retests := self._awaited_retests():
+        verdict = PASS
+        if retests := self._awaited_retests():  # nothing blocks, but the last drill has failed
+            verdict = UNPROVEN
             word, text, detail = "GO", retests, ""
         if warnings := sum(
             not it.acceptance_reason(self.inventory, self.today) for it in self.book.open_findings
         ):
             detail += f" {count(warnings, 'warning is', 'warnings are')} open."
-        return StatusHeadline(PASS, word, text, detail.strip())
+        return StatusHeadline(verdict, word, text, detail.strip())
 
     def _open_fault_headlines(self) -> Iterator[StatusHeadline]:
         for line in self.history.lines:

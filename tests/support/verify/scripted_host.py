@@ -185,6 +185,8 @@ class Home:
         inventory = load(self.file)
         page = publish.render_page([inventory], DRILLS)
         banner = re.search(r'<header[^>]*data-verdict="(\w+)"', page)[1]
+        if re.search(r"<h1><span[^>]*>GO<", page):  # it is amber while a repair awaits its retest
+            banner = "go"
         metrics = publish.render_metrics(inventory, DRILLS)
         state = publish.render_mqtt_messages(inventory, DRILLS)["blackstart/rack/state"]
         return {

@@ -115,6 +115,14 @@ def test_every_step_has_a_duration(views):
     assert fault["stop"] - fault["start"] > 2000
 
 
+@pytest.mark.usefixtures("views")
+def test_no_fixture_is_listed_without_a_status(project):
+    files = (project.directory / "live").glob("*-container.json")
+    containers = [json.loads(file.read_text()) for file in files]
+    assert containers
+    assert all("status" in fixture for group in containers for fixture in group.get("afters", ()))
+
+
 def test_each_drill_of_a_test_has_its_steps_and_its_own_result(views):
     stages = ["guards", "fault", "undo", "recovery", "assertions"]
     result = views[0][2]

@@ -1,8 +1,10 @@
 """The block that a plan prints can be pasted into the inventory, and then the plan is ready."""
 
 import re
+from datetime import date
 
 from blackstart.loader.inventory import parse
+from blackstart.model.site.consent_hint import consent_block
 from tests.support.drills.plugin_runner import run
 from tests.support.paths import ROOT
 
@@ -80,3 +82,10 @@ def test_present_consents_are_kept_and_each_change_is_named(pytester):
     assert after["service-restart"].units == ("nginx", "wiki")
     assert after["service-stop"].max_duration == 45
     assert after["service-stop"].exclude_units == ("db",)
+
+
+def test_block_warns_of_a_service_consent_that_names_no_unit():
+    inventory = parse(HOST, "home.yaml")
+    wanted = {"service-kill": {}, "memory": {}, "service-stop": {"units": ("smbd",)}}
+    block = consent_block(inventory, "box", wanted, date(2027, 1, 1))
+    assert "(without `units:`, service-kill lets your own scenarios break any unit)" in block

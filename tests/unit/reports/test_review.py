@@ -13,11 +13,13 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.drills.safety import drill_cache
 from blackstart.drills.safety.open_faults import find_open_faults
+from blackstart.loader.inventory import load
 from blackstart.model.repairs.units import ENABLE_SERVICE
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill import allure_program, drill_pages
 from blackstart.reports.drill.allure import render
-from blackstart.reports.drill.allure_results import write_result
+from blackstart.reports.drill.allure_input import stage_results
+from blackstart.reports.drill.allure_results import results_in, write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import store
@@ -28,6 +30,7 @@ from blackstart.reports.history.record import (
     history,
 )
 from blackstart.reports.reasons import shorten_reason
+from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation.publish import render_page
 from tests.support.reports import drill_directory as stories
 from tests.support.reports.drill_directory import Story, make
@@ -222,6 +225,20 @@ def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
         assert 'err="undefined receiver"' in short
         assert not re.search("ts=|caller=|level=", short)
     assert shorten_reason("with level=5 source=nas: lost") == "with level=5 source=nas: lost"
+
+
+def test_refusal_after_a_pass_is_not_green_in_allure_and_asks_for_no_verify(tmp_path):
+    for number, story in enumerate((stories.PASSED, stories.REFUSED)):
+        make(DRILLS, story, number)
+
+    stage_results(load_report_contents(RESULTS, DRILLS), RESULTS, tmp_path / "staged")
+    page = render_page([load(resolve_shipped("inventory/rack.yaml"))], DRILLS)
+
+    (result,) = results_in(tmp_path / "staged")
+    assert result["status"] == "broken"
+    assert "refused" in result["statusDetails"]["message"]
+    assert "the latest run was refused" in headline_of(page)
+    assert "Check the hosts" not in page
 
 
 @pytest.mark.integration

@@ -128,6 +128,13 @@ def test_cold_start_blocker_is_shown_as_not_safe_in_a_power_cut():
     assert tiles["pve1"].startswith("No known problem")
 
 
+def test_checks_of_a_host_are_not_a_plain_pass_if_one_for_a_power_cut_is_unproven():
+    verified(finding("pve2", UNPROVEN, check="returns", harms=("cold-start",)))
+    _, _, tiles = history()
+    assert "pass for a reboot; 1 unproven" in tiles["pve2"]
+    assert "unproven" not in tiles["pve1"]
+
+
 def test_status_page_distinguishes_hosts_tested_by_a_drill_from_hosts_checked_without_a_boot():
     verified()
     assert history()[1] == "GO No known problem Checks only: no host was booted."

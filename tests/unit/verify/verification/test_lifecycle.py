@@ -45,7 +45,8 @@ def test_finding_passes_through_all_states_without_a_command(failed):
     assert (failed.states(), failed.run("verify").exit_code) == ({NGINX: "running"}, 1)
     failed.repair(NGINX)
     assert (failed.refusal(), failed.states()) == (None, {NGINX: "repaired"})
-    assert failed.status().headline.text == "1 repair awaits its retest"
+    headline = failed.status().headline
+    assert (headline.text, headline.verdict) == ("1 repair awaits its retest", "unproven")
     failed.drill()
     assert (failed.states(), {*failed.views().values()}) == ({NGINX: "closed"}, {"go"})
 
