@@ -20,7 +20,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.undo import StartGuestStep, StopTransientUnitStep
 from tests.support.common.privileges import refused
-from tests.support.hosts.memory_output import BOOT, MEMINFO, kernel, oom
+from tests.support.hosts.memory_output import MEMINFO, kernel, oom
 from tests.support.hosts.scripted_runner import Answer, Rule, scripted
 
 
