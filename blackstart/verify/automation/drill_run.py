@@ -27,9 +27,9 @@ from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import publish
 
 
-def _relative_path(path: Path) -> str:
+def _relative_path(path: Path) -> Path:
     """Return a path relative to the working directory, if it is inside it."""
-    return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)
+    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
 
 
 def _print_labelled(label: str, text: str) -> None:
@@ -69,6 +69,9 @@ class DrillRun:
         """
         if not self.list_new_drills():
             return
+        # The pages and their commands show these paths.
+        self.drills = _relative_path(self.drills)
+        self.reports = _relative_path(self.reports)
         if self.kind is not SiteKind.SIMULATED:
             print_overdue_findings(self.inventory, self.drills)
         if self.kind is SiteKind.REAL:  # first, because the report may take minutes
@@ -80,12 +83,12 @@ class DrillRun:
             self._write_report_without_allure()
         log = self.reports / DRILL_LOG
         if log.is_file() and log.stat().st_mtime >= int(self._started_at):
-            _print_labelled("log", _relative_path(log))
+            _print_labelled("log", str(log))
 
     def _write_report_without_allure(self) -> None:
         from blackstart.reports.drill.allure import render_without_allure
 
-        results = shlex.quote(_relative_path(self.reports / ALLURE_RESULTS))
+        results = shlex.quote(str(self.reports / ALLURE_RESULTS))
         command = f"{program_command()} report --results {results}"
         try:
             with private_umask():
@@ -100,7 +103,7 @@ class DrillRun:
         except (BlackstartError, OSError) as error:
             echo(f"the report could not be written: {error}", err=True)
         else:
-            _print_labelled("report", _relative_path(page))
+            _print_labelled("report", str(page))
 
 
 def print_overdue_findings(inventory: Inventory, drills: Path) -> None:

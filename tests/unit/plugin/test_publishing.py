@@ -78,6 +78,7 @@ def test_both_commands_give_the_same_output_record_and_pages(tmp_path):
             sorted(result["status"] for result in results_in(project.results)),
             [re.findall(r'data-verdict="(\w+)"', page.read_text()) for page in pages],
         )
+        assert not any(f"{project.directory}/reports" in page.read_text() for page in pages)
         assert "never-down: passed" in (project.directory / "reports/drill.log").read_text()
         assert "never-down: passed" not in ran.said
         assert ("1 failed, 1 passed, 1 deselected in" in ran.said) == (name == "pytest")
