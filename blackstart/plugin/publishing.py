@@ -55,7 +55,7 @@ def add_options(group: pytest.OptionGroup) -> None:
     group.addoption(
         "--no-report",
         action="store_true",
-        help="only store the drills; write no log, report or status page, and notify nobody",
+        help="only store the drills, without a log, report, status page or notification",
     )
     group.addoption(PARENT_REPORTS, type=Path, help=argparse.SUPPRESS)
 

@@ -11,6 +11,7 @@ import pytest
 
 from blackstart import pace
 from blackstart.loader.inventory import load
+from blackstart.model.outages.subjects import maas_budget_s
 from blackstart.model.site.pacing import scale_for_slow_hosts
 from tests.support.paths import ROOT
 
@@ -71,6 +72,7 @@ def test_an_inventory_for_slower_hosts_waits_longer_and_asks_less() -> None:
     usual = load(RACK)
     slow = scale_for_slow_hosts(usual, 2.0)
     assert scale_for_slow_hosts(usual, 1.0) is usual
+    assert maas_budget_s(slow) == 2 * maas_budget_s(usual)
     assert slow.guests["maas"].budget == 2 * usual.guests["maas"].budget
     assert slow.nodes["pve1"].boot_budget == 2 * usual.nodes["pve1"].boot_budget
     assert slow.never_down["household-dns"].grace == 2 * usual.never_down["household-dns"].grace

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TypeVar
 
+from blackstart.model.outages.subjects import maas_budget_s
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.sections import InventorySection
 
@@ -17,7 +18,12 @@ def scale_for_slow_hosts(inventory: Inventory, slowness: float) -> Inventory:
 
     ``hold``, for which a recovered target must stay up, is not a timeout and is not changed.
     """
-    return inventory if slowness == 1.0 else _scale_timeouts(inventory, slowness)
+    if slowness == 1.0:
+        return inventory
+    if inventory.maas is not None:  # its default budget is derived, and must be scaled as a whole
+        maas = inventory.maas.model_copy(update={"budget": maas_budget_s(inventory)})
+        inventory = inventory.model_copy(update={"maas": maas})
+    return _scale_timeouts(inventory, slowness)
 
 
 def _scale_timeouts(value: T, slowness: float) -> T:

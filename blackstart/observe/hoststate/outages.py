@@ -102,7 +102,7 @@ def time_fault(
     rebooted, booted_at = last.result.changes.rebooted, _booted_at(readings)
     booted_s = booted_at - began_at if rebooted and booted_at is not None else math.inf
     final = views[-1].running
-    # After a second restart, a service that restarts regularly no longer shows the fault's.
+    # A second restart hides the time of the one that the fault caused.
     before |= {
         name: service
         for name, service in _running(last.result.before, targets=targets)

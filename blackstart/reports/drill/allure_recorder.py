@@ -147,7 +147,7 @@ class AllureRecorder:
         self.annotations.description_html = _text(test_description_html or "")
 
     def keep_pytest_parameters(self, parameters: Mapping[str, object]) -> None:
-        """Keep pytest's parameters, by which Allure tells the variants of a test apart."""
+        """Keep pytest's parameters, by which Allure distinguishes the variants of a test."""
         values = {name: represent(value) for name, value in parameters.items()}
         self.annotations.pytest_parameters = _parameters(values)
 

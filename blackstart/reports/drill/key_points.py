@@ -48,22 +48,22 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
     took_s = recovery_s(recorded, summary)
     budget = applied_budget(summary, recorded.subjects, took_s)
     if took_s is not None and summary.twin:
-        said = (
+        recovery = (
             f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
         )
     elif took_s is not None:
         relation = "over" if took_s > budget.seconds else "within"
         what, limit = describe_recovered(summary), format_duration(budget.seconds)
-        said = f"{what} recovered in {format_duration(took_s)}, {relation} the {limit} "
-        said += budget.key or "budget"
-        said += f" ({budget.scaling})" if budget.scaling else ""
+        recovery = f"{what} recovered in {format_duration(took_s)}, {relation} the {limit} "
+        recovery += budget.key or "budget"
+        recovery += f" ({budget.scaling})" if budget.scaling else ""
         if last := describe_last(summary, took_s):
-            said += f"; the last was {last}"
+            recovery += f"; the last was {last}"
     else:
-        said = f"not measured: {explain_missing_time(summary)} ({budget})"
+        recovery = f"not measured: {explain_missing_time(summary)} ({budget})"
     share = None if took_s is None or summary.twin else took_s / budget.seconds
     return DrillHighlights(
-        explain_verdict(recorded, summary), said, share, tuple(_next_steps(recorded, summary))
+        explain_verdict(recorded, summary), recovery, share, tuple(_next_steps(recorded, summary))
     )
 
 
