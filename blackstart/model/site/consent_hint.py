@@ -32,11 +32,12 @@ def consent_block(inventory: Inventory, host: str, wanted: WantedFaults, today: 
     heading = _describe_place(inventory, host)
     if present and changes:
         heading += f" this line, which {changes}"
+    lines = [f"{heading}:", _format_line(consents)]
     added = (fault for fault in wanted if fault not in present)
     if unlimited := [fault for fault in added if _allows_any_unit(fault, consents[fault])]:
         faults = ", ".join(unlimited)
-        heading += f" (without `units:`, {faults} lets your own scenarios break any unit)"
-    return f"{heading}:\n    {_format_line(consents)}"
+        lines.append(f"# without `units:` under {faults}, your own scenarios may break any unit")
+    return "\n    ".join(lines)
 
 
 def _allows_any_unit(fault: str, consent: Consent) -> bool:

@@ -88,4 +88,6 @@ def test_block_warns_of_a_service_consent_that_names_no_unit():
     inventory = parse(HOST, "home.yaml")
     wanted = {"service-kill": {}, "memory": {}, "service-stop": {"units": ("smbd",)}}
     block = consent_block(inventory, "box", wanted, date(2027, 1, 1))
-    assert "(without `units:`, service-kill lets your own scenarios break any unit)" in block
+    _, _, pasted = block.partition("\n")
+    assert "# without `units:` under service-kill, your" in pasted
+    assert parse(HOST + pasted, "home.yaml").may_break("box").keys() == wanted.keys()
