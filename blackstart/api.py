@@ -27,6 +27,7 @@ from blackstart.drills.faults.image_sync import MaasImageImportFinished, sync_ma
 from blackstart.drills.faults.image_sync_under_pressure import (
     sync_maas_images_under_memory_pressure,
 )
+from blackstart.drills.faults.internet.fault import cut_off_internet
 from blackstart.drills.faults.lease_renewal import renew_all_leases, renew_lease
 from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
 from blackstart.drills.faults.nas import (
@@ -118,6 +119,7 @@ __all__ = [
     "containers_run",
     "custom_fault",
     "cut_off_from_nas",
+    "cut_off_internet",
     "default_invariants",
     "dhcp_answers",
     "dns_stays_available",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -21,7 +21,7 @@ from blackstart.plugin.service_ids import (
     keywords_for_unread_host,
 )
 from blackstart.plugin.settings import SETTINGS
-from blackstart.plugin.targets import SERVICE_FIXTURE, describe_override, is_selected_by_name
+from blackstart.plugin.targets import SERVICE_FIXTURE, describe_unusable_fault, is_selected_by_name
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 NO_UNITS = (
     "no consent to {fault} has `units:`, which selects the services (docs/how-to/services.md)"
 )
+NO_FIRST_CONSENT = "no host consents to both {} and {} under `may_break:`"
 NOT_NAMED = "select it by name with -k, or choose services with --set units=all"
 
 
@@ -49,7 +50,7 @@ class _ServiceSelection:
 
     services: dict[str, HostServices] = field(default_factory=dict)
     choices: dict[str, ServiceSelection] = field(default_factory=dict)
-    parameters: list[object] = field(default_factory=list)
+    parameters: list[Any] = field(default_factory=list)
 
 
 @pytest.fixture
@@ -92,14 +93,22 @@ class ServiceDrillsPlugin:
         marker = metafunc.definition.get_closest_marker("drill")
         if marker is None or SERVICE_FIXTURE not in metafunc.fixturenames:
             return
-        self._scenario, fault = metafunc, str(marker.kwargs.get("fault"))
+        self._scenario, fault = metafunc, _fault_of(metafunc.definition)
         _require_fault_with_units(metafunc, fault)
-        reason = describe_override(metafunc, fault)
+        first_fault = str(marker.kwargs.get("fault"))
+        reason = describe_unusable_fault(metafunc, first_fault)
         wanted = self._wanted_units(metafunc.definition, fault)
+        hosts = {*wanted}
+        is_named = is_selected_by_name(self._config, metafunc.definition.originalname)
+        if first_fault != fault and wanted:
+            consenting = {host for host in hosts if first_fault in self._inventory.may_break(host)}
+            hosts = consenting or (hosts if is_named or self._source.consent_assumed else set())
+            reason = reason or (None if hosts else NO_FIRST_CONSENT.format(first_fault, fault))
         if reason is None and wanted and could_be_selected(metafunc.definition):
             if fault not in self._selections:
                 self._selections[fault] = self._select(fault, wanted)
-            if parameters := self._selections[fault].parameters:
+            parameters = self._selections[fault].parameters
+            if parameters := [entry for entry in parameters if _host_of(entry) in hosts]:
                 metafunc.parametrize(SERVICE_FIXTURE, parameters, indirect=True)
                 return
             reason = f"`units: all` finds no service for {fault} on {', '.join(wanted)}"
@@ -293,9 +302,14 @@ def _parameter_of(item: pytest.Item) -> object:
     return item.callspec.params.get(SERVICE_FIXTURE) if hasattr(item, "callspec") else None
 
 
+def _host_of(parameter_set: Any) -> str:
+    return str(parameter_set.values[0].host)
+
+
 def _fault_of(item: pytest.Item) -> str:
+    """Return the fault whose consent selects the services: the second one, if there are two."""
     marker = item.get_closest_marker("drill")
-    return str(marker.kwargs.get("fault", "")) if marker is not None else ""
+    return str(marker.kwargs.get("then") or marker.kwargs.get("fault", "")) if marker else ""
 
 
 def _require_fault_with_units(metafunc: pytest.Metafunc, fault: str) -> None:

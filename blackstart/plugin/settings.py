@@ -46,8 +46,9 @@ def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
     from blackstart.model.faults.settings import check_settings_apply
 
     settings = session.config.stash.get(SETTINGS, {})
-    markers = (item.get_closest_marker("drill") for item in session.items)
-    faults = [marker.kwargs.get("fault") for marker in markers if marker is not None]
+    markers = [marker for item in session.items if (marker := item.get_closest_marker("drill"))]
+    faults = [marker.kwargs.get("fault") for marker in markers]
+    faults += (marker.kwargs["then"] for marker in markers if "then" in marker.kwargs)
     if None not in faults:  # the engine checks a fault that its marker does not name
         try:
             check_settings_apply(map(str, faults), settings)

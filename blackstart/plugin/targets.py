@@ -272,7 +272,7 @@ def _skip_unless_named(
     return pytest.param(target, marks=pytest.mark.skip(reason=reason))
 
 
-def _targets_or_skip_reason(
+def _targets_or_skip_reason(  # noqa: PLR0911
     metafunc: pytest.Metafunc,
     marker: pytest.Mark,
     fixture: str,
@@ -290,10 +290,15 @@ def _targets_or_skip_reason(
     if not found:
         return _describe_missing_provider(site, fixture, serving)
     missing = _missing_power_control(site, fault, twins=twins) if fault is not None else None
-    if reason := missing or describe_override(metafunc, fault):
+    if reason := missing or describe_unusable_fault(metafunc, fault):
         return reason
     whole = fixture == "whole_site"
     targets = [name for name in found if _has_consent(site, name, fault, whole=whole)]
+    if targets and not is_selected_by_name(metafunc.config, metafunc.definition.originalname):
+        ready = [name for name in targets if not _describe_further_consent(site, marker, name)]
+        if not (ready or consent_assumed):
+            return _describe_further_consent(site, marker, targets[0])
+        targets = ready or targets
     if marker.kwargs.get("needs_max_duration") and not twins:
         limited = [name for name in targets if site.may_break(name)[str(fault)].max_duration]
         return limited or NO_MAX_DURATION.format(fault=fault, hosts=" or ".join(found))
@@ -307,6 +312,19 @@ def _targets_or_skip_reason(
     if not targets and (marker.kwargs.get("optional") or may_lack_clients):
         return _missing_consent_message(fixture, str(fault))
     return targets
+
+
+def _describe_further_consent(site: Inventory, marker: pytest.Mark, target: str) -> str:
+    """Name a missing consent that a scenario needs besides that of its target to its fault."""
+    needed = [(target, marker.kwargs.get("then"))]
+    if marker.kwargs.get("at_hypervisor") and target in site.guests:
+        needed.append((site.guests[target].node, marker.kwargs.get("fault")))
+    missing = (
+        f"{host} does not consent to {fault} under `may_break:`"
+        for host, fault in needed
+        if fault and fault not in site.may_break(host)
+    )
+    return next(missing, "")
 
 
 def _suggest_consent(
@@ -354,10 +372,12 @@ def _describe_missing_target(
     return NO_POSSIBLE_TARGET.format(fault=fault)
 
 
-def describe_override(metafunc: pytest.Metafunc, fault: str | None) -> str | None:
-    """Return the reason to skip a shipped scenario whose fault a custom one has replaced."""
+def describe_unusable_fault(metafunc: pytest.Metafunc, fault: str | None) -> str | None:
+    """Return the reason to skip a scenario whose fault is replaced, or has no effect on twins."""
     from blackstart.model.faults.table import kind_of
 
+    if fault is not None and kind_of(fault).needs_internet and metafunc.config.getoption("twin"):
+        return f"twins have no internet, so {fault} runs only on the real site"
     shipped = shipped_module_name(metafunc.definition.path) is not None
     if not shipped or fault is None or not kind_of(fault).runs:
         return None

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from blackstart.model.outages.service_outages import HostOutages, format_range
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.monitor_results import MonitoringComparison
+from blackstart.model.results.offline import OfflineResult
 from blackstart.model.results.questions import (
     NOT_WORKING_BEFORE,
     RESOLVER,
@@ -205,6 +206,16 @@ class RecoveryMeasurements:
             self.returns.append(RecoveredReportItem(question, *results.last))
         if results.gaps:
             self.notes[question] = [f"{len(results.gaps)} not checked"]
+
+    def add_offline(self, result: OfflineResult) -> None:
+        """Add what was compared while a host had no internet."""
+        question = VerdictCategory.OFFLINE
+        self.compared[question] = result.compared
+        self.items += (
+            FailedReportItem(question, loss.verdict, loss.label) for loss in result.losses
+        )
+        if result.expected:
+            self.notes[question] = [f"expected losses: {join_first(result.expected, MAX_NAMES)}"]
 
     def add_gaps(self, number: int) -> None:
         """Add the number of services and other items of which something was not compared."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import Any
 
-from blackstart.copies.twin.blame.remedy import twin_drill_command
+from blackstart.copies.twin.blame.remedy import needs_internet, twin_drill_command
 from blackstart.copies.twin.comparison import check_of
 from blackstart.copies.twin.coverage import assess_twin, describe_counts
 from blackstart.copies.twin.loss import (
@@ -27,6 +27,11 @@ from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import describe_consequences
 from blackstart.observe.hoststate.changes import join_first_names
+
+OFFLINE_DRILL = (
+    "to see whether it starts without the internet on the real host, run the drill "
+    "test_restart_without_internet (docs/how-to/internet.md)"
+)
 
 
 def describe(loss: TwinRegression) -> str:
@@ -158,6 +163,8 @@ def _unproven(
         state, inventory = trial.expected.baseline.state, trial.settings.inventory
         if drill := twin_drill_command(loss, trial.name, state, inventory, command):
             fix = f"test it together with the machine that it needs: {drill}"
+        elif needs_internet(lack, state):
+            fix = OFFLINE_DRILL
     # Existing `accept:` entries of this check name a guest by its id.
     return report.of_loss(replace(loss, check=COMPLETE, item=loss.subject), fix=fix)
 

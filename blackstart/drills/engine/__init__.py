@@ -436,6 +436,7 @@ class Drill:
             self._before = drill.before
             self._executor = DrillExecutor(drill, preflight.measurements)
             self._runner = site.runner
+            stack.callback(drill.follow_ups.stop_renewals)
             stack.callback(self._executor.ensure_reverted)
             yield from self._executor.run(self.blocks, block, self._invariants)
             drill.share_last_reads(self._last_reads)

@@ -107,7 +107,9 @@ class DrillContext:
     def follow_ups(self) -> FollowUpFaultInjector:
         """The follow-up faults."""
         planned = tuple(zip(self.faults[1:], self.plans[1:], strict=True))
-        return FollowUpFaultInjector(self.site, self.log, planned)
+        return FollowUpFaultInjector(
+            self.site, self.log, planned, self.plan.internet_cut is not None
+        )
 
     @cached_property
     def probes(self) -> ProbeRecording:

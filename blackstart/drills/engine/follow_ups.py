@@ -2,15 +2,16 @@
 
 They are planned and checked by the guards together with the first fault, before anything is
 changed. Each is injected once the services that it needs respond again. Only a fault that ends by
-itself may follow, so that a crash of blackstart leaves nothing to undo. The exception is a node's
-lease renewal, which has its own dead-man timer and is completed before the next fault begins.
+itself may follow, so that a crash of blackstart leaves nothing to undo. Two exceptions have their
+own dead-man timers. A node's lease renewal is completed before the next fault begins. A service
+that is restarted without the internet stays open until the end, and its undo lifts the cut first.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.rollback import FaultRollbackRunner
@@ -22,10 +23,14 @@ from blackstart.drills.faults.base import (
     FaultReversibility,
     SelfHealingFault,
 )
+from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.restore.judge import require_still_running
+from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import wait_for
-from blackstart.errors import DriverError, UsageError
+from blackstart.errors import DriverError, Rejected, UsageError
+from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -42,16 +47,51 @@ counts as healthy until then.
 """
 
 
+def nest_in_cut(first: FaultPlan, plan: FaultPlan) -> FaultPlan:
+    """Return the plan of a follow-up fault, whose undo first restores the internet if it is cut.
+
+    Raises ``UsageError`` if the fault would end the cut, or could not be undone during it.
+    """
+    if (cut := first.internet_cut) is None:
+        return plan
+    host = undo_host(first)
+    if host in plan.nodes_down or (kind_of(plan.fault).stops_guest and plan.target == host):
+        raise UsageError(
+            f"{plan.fault} of {host} would end the cut; only the boot of a guest can be drilled, "
+            "with cut_off_internet(guest, at_hypervisor=True)"
+        )
+    if not plan.undo:
+        return plan
+    if undo_host(plan) != host:
+        raise UsageError(
+            f"{plan.fault} on {plan.target} cannot follow a cut on {host}, because its undo could "
+            f"not lift that cut; use cut_off_internet({plan.target!r})"
+        )
+    names = {split_service_key(key)[0] for key in plan.stopped_services}
+    if uncut := ", ".join(names.intersection(cut.uncut_containers)):
+        raise Rejected(
+            f"{host}: the container {uncut} is directly on the LAN, and cannot be cut off"
+        )
+    return replace(
+        plan,
+        undo=(*first.undo, *plan.undo),
+        manual_undo_commands=(*first.manual_undo_commands, *plan.manual_undo_commands),
+    )
+
+
 @dataclass
 class FollowUpFaultInjector:
     """Injects the additional faults of a drill (``then=``), and confirms that they ended.
 
-    ``site`` must use the drill's interruptible clock.
+    ``site`` must use the drill's interruptible clock. ``is_offline`` says that the first fault has
+    cut off the internet; a measurement then judges whether the others have healed.
     """
 
     site: SiteDrivers
     log: DrillLogWriter
     planned: Sequence[tuple[Fault, FaultPlan]]
+    is_offline: bool = False
+    _renewals: ExitStack = field(default_factory=ExitStack)
     _begun: list[tuple[Fault, FaultPlan]] = field(default_factory=list)
     _injected: set[str] = field(default_factory=set)
     _ineffective: dict[str, str] = field(default_factory=dict)
@@ -60,7 +100,7 @@ class FollowUpFaultInjector:
     def validate(self) -> None:
         """Raise ``UsageError`` if a fault cannot follow another one."""
         for fault, plan in self.planned:
-            needs_undo = bool(plan.undo) and plan.fault != RENEWAL
+            needs_undo = bool(plan.undo) and plan.fault != RENEWAL and not self.is_offline
             if plan.reversibility is not FaultReversibility.SELF_HEALING or needs_undo:
                 raise UsageError(
                     f"{fault.name} cannot be a follow-up fault (one injected after the "
@@ -106,7 +146,8 @@ class FollowUpFaultInjector:
             self._confirm_effect(fault, plan)
         for fault, plan in self.planned:
             if plan.deadman is not None and self._may_inject(waiting, plan):
-                self._run_with_deadman(fault, plan, arm)
+                run = self._inject_offline if self.is_offline else self._run_with_deadman
+                run(fault, plan, arm)
 
     def _may_inject(self, waiting: RequiredServiceWaiter, plan: FaultPlan) -> bool:
         """Wait for the services that a fault needs, and record the reason if it is skipped."""
@@ -138,6 +179,15 @@ class FollowUpFaultInjector:
         if not proof.holds:
             self._ineffective[plan.target] = f"the fault had no effect: {proof.detail}"
 
+    def _inject_offline(self, fault: Fault, plan: FaultPlan, arm: DeadManArmer) -> None:
+        """Inject a fault and leave it open, because its service may fail until the cut ends."""
+        require_still_running(self.site, plan)
+        self._record_plan(fault, plan)
+        arm(plan, self._renewals)
+        suspend_restart_policies(self.site, plan)
+        self._inject_one(fault, plan)
+        self._confirm_effect(fault, plan)
+
     def _run_with_deadman(self, fault: Fault, plan: FaultPlan, arm: DeadManArmer) -> None:
         """Inject a fault and close it. If it does not heal, ``roll_back`` reverts it instead."""
         self._record_plan(fault, plan)
@@ -165,6 +215,8 @@ class FollowUpFaultInjector:
 
         A failure does not stop the others. If interrupted, a second call continues with the rest.
         """
+        if self.is_offline:  # it is no repair to start what has failed without the internet
+            rollback = replace(rollback, repairs=[])
         while self._begun:
             fault, plan = self._begun[-1]
             try:
@@ -174,11 +226,16 @@ class FollowUpFaultInjector:
             if not proof.holds:
                 self.log.record_unreverted(plan.target, proof.detail)
             self._begun.pop()
+        self.stop_renewals()
+
+    def stop_renewals(self) -> None:
+        """Stop renewing the dead-man timers of the faults that were left open. Safe to repeat."""
+        self._renewals.close()
 
     def _close_fault(
         self, rollback: FaultRollbackRunner, fault: Fault, plan: FaultPlan
     ) -> FaultConfirmation:
-        if plan.target in self._injected:
+        if plan.target in self._injected or self.is_offline:
             return rollback.revert(plan, fault)
         return rollback.disarm_and_close(plan, "untouched")
 

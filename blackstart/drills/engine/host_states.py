@@ -34,11 +34,13 @@ from blackstart.model.results.fixes import append_fix
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import survey_clusters
+from blackstart.observe.hoststate.comparison import OfflineScope
 from blackstart.observe.hoststate.diagnosis import failed_checks_of
 from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
 from blackstart.observe.hoststate.logs import read_logs
@@ -278,6 +280,30 @@ class DrillHostStates:
             for name, record in self._records.items()
             if record.before is not None
         }
+
+    def begin_offline_waits(
+        self,
+        deadlines: Mapping[str, float],
+        scopes: Mapping[str, OfflineScope],
+        tolerate: Sequence[Tolerance],
+    ) -> dict[str, HostRecoveryWaiter]:
+        """Return a wait for each host during an outage of the internet, for ``read_apart``."""
+        inventory = self.site.inventory
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+
+        def offline(name: str, wait: HostRecoveryWaiter) -> HostRecoveryWaiter:
+            rules = replace(self._records[name].rules(inventory, name), offline=scopes[name])
+            compare = partial(
+                assess, name, wait.before, rules=rules, tolerate=tolerate, today=today
+            )
+            return replace(wait, reader=copy(wait.reader), assess=compare, announce=None)
+
+        return {name: offline(name, wait) for name, wait in self._begin_waits(deadlines).items()}
+
+    def read_apart(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
+        """Add a read to each wait, without recording it as the host's state after the fault."""
+        for name, reading in self._each({name: wait.read for name, wait in waits.items()}).items():
+            waits[name].add(reading)
 
     def read_once(self) -> None:
         """Read each host without waiting for its recovery, after a drill that ended early."""

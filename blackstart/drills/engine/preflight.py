@@ -11,6 +11,7 @@ from typing import Any
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.context import DrillComponent
+from blackstart.drills.engine.follow_ups import nest_in_cut
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
 from blackstart.drills.engine.last_reads import (
     CachedFactsSource,
@@ -322,6 +323,7 @@ class DrillPreflight(DrillComponent):
             raise Refusal([f"{NoOpenFaultsGuard.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:
             first = first.with_parameters({strength.KEY: tuned.strength.model_dump(mode="json")})
+        others = [nest_in_cut(first, plan) for plan in others]
         plans = with_client_effects(site, drill.options, (first, *others))
         drill.plans = [self._with_deadman(plan, number) for number, plan in enumerate(plans)]
         drill.min_duration_s = tuned.hold_s

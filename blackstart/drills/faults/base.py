@@ -19,6 +19,7 @@ from blackstart.drivers.base import BackOn, SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.faults.parameters import Value
 from blackstart.model.faults.service_target import ServiceTarget, service_key
 from blackstart.model.faults.steps import UndoStep
@@ -43,7 +44,8 @@ REBOOT_COMMAND = "reboot_command"
 SERVED_PROTOCOLS = "serves"
 SERVICE = "service"
 SWITCHES = "switches"
-UNDECLARED = "undeclared"  # in ``FaultPlan.state_before``
+INTERNET_CUT = "internet"  # this and the next are in ``FaultPlan.state_before``
+UNDECLARED = "undeclared"
 
 
 class FaultReversibility(StrEnum):
@@ -213,6 +215,12 @@ class FaultPlan:
     def power_on_errors(self) -> Mapping[str, str]:
         """The reason for each node that nothing could switch on again."""
         return dict(self.parameters.get(POWER_ON_ERRORS, {}))
+
+    @property
+    def internet_cut(self) -> InternetCut | None:
+        """The extent of the cut, if the fault takes the internet from its target."""
+        stored = self.state_before.get(INTERNET_CUT)
+        return None if stored is None else InternetCut.model_validate(stored)
 
     @property
     def undeclared_guests(self) -> tuple[str, ...]:

@@ -113,7 +113,11 @@ class HostFault(UndoStepReverter, ABC):
 
         Raises ``Rejected`` if one is not, because its undo would not restore the current state.
         """
-        host, changes = self.host(site), self.changes(site)
+        return self.plan_changes(site, self.changes(site))
+
+    def plan_changes(self, site: SiteDrivers, changes: tuple[FaultStep, ...]) -> FaultPlan:
+        """Return the plan for these changes. Raises ``Rejected`` if one is not possible."""
+        host = self.host(site)
         for change in changes:
             if not self.command_succeeds(site, change.possible()):
                 raise Rejected(

@@ -60,6 +60,7 @@ class FaultKind:
         stops_guest: If the target is a guest, it is shut down or rebooted.
         stops_units: It stops units of its own choice, so its consent takes ``exclude_units:``.
         needs_login: A node with ``ssh: none`` cannot be its target.
+        needs_internet: It has no effect on twins, which have no internet.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
         interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
         parameters: What ``--set`` can override, and what a consent can limit.
@@ -83,6 +84,7 @@ class FaultKind:
     may_lose_data: bool = field(default=False, kw_only=True)
     stops_units: bool = field(default=False, kw_only=True)
     needs_login: bool = field(default=True, kw_only=True)
+    needs_internet: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -255,6 +257,13 @@ SHIPPED: Mapping[str, FaultKind] = {
         fencing="never",
         parameters=(NAS_DURATION,),
     ),
+    "internet-cut-off": FaultKind(
+        _HOST,
+        module="blackstart.drills.faults.internet.fault",
+        needs_internet=True,
+        fencing="never",
+        parameters=(DURATION,),
+    ),
     "rehearsal": FaultKind(
         _NODE,
         beside=True,
@@ -295,7 +304,7 @@ UNKNOWN = FaultKind(_HOST, parameters=(DURATION,))
 
 YIELDING = frozenset(
     {"service-kill", "cpu-load", "packet-loss", "nas-cut-off", "ups-shutdown", "power-history"}
-    | {"hard-reset"}
+    | {"hard-reset", "internet-cut-off"}
 )
 """Built-in fault names that a custom fault may reuse. The custom fault then takes precedence."""
 

@@ -88,14 +88,18 @@ class DeleteNftTableStep(UndoStep):
 
     kind: Literal["drop-nft-table"] = "drop-nft-table"
     table: OwnTable
+    family: Literal["inet", "bridge"] = Field(
+        default="inet", exclude_if=lambda family: family == "inet"
+    )
 
     def command(self) -> str:
         """Return the command that deletes the table; it succeeds if the table is already gone."""
-        return f"nft delete table inet {self.table} 2>/dev/null || true"
+        return f"nft delete table {self.family} {self.table} 2>/dev/null || true"
 
     def proof(self) -> str:
         """Return a shell test that succeeds if nft works and the table no longer exists."""
-        return f"nft list tables >/dev/null && ! nft list table inet {self.table} >/dev/null 2>&1"
+        table = f"{self.family} {self.table}"
+        return f"nft list tables >/dev/null && ! nft list table {table} >/dev/null 2>&1"
 
 
 class StartGuestStep(UndoStep):

@@ -18,6 +18,7 @@ class VerdictCategory(StrEnum):
     MOUNTS = "mounts"
     CLUSTERS = "clusters"
     OTHER = "other"
+    OFFLINE = "offline"
     MONITORS = "monitors"
     DATA = "data"
     REQUESTS = "requests"
@@ -31,6 +32,7 @@ TITLES = {
     VerdictCategory.MOUNTS: "mounts respond",
     VerdictCategory.CLUSTERS: "clusters recover",
     VerdictCategory.OTHER: "other services",
+    VerdictCategory.OFFLINE: "works offline",
     VerdictCategory.MONITORS: "monitors agree",
     VerdictCategory.DATA: "data survives",
     VerdictCategory.REQUESTS: "requests succeed",

@@ -25,6 +25,7 @@ from blackstart.observe.hoststate.model import (
     error_kind,
     error_reason,
 )
+from blackstart.observe.hoststate.offline import excuse_expected_losses
 from blackstart.observe.hoststate.storage.readers import compare_share_readers
 from blackstart.observe.hoststate.subject import HostStateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS
@@ -86,6 +87,7 @@ def compare(
         comparison.unread.append(
             StateRegression(part="unread", text=text, subject=what.split()[-1], final=is_final)
         )
+    excuse_expected_losses(comparison)
 
     def steady(problems: Iterable[StateRegression]) -> tuple[StateRegression, ...]:
         return tuple(problem for problem in problems if problem.key not in before.varying)

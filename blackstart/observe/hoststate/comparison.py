@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.network.address_map import address_map
 from blackstart.model.repairs.containers import control_containers
 from blackstart.model.results.fixes import Fix
@@ -17,6 +18,20 @@ from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.gaps import UncomparedItem
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
+
+
+@dataclass(frozen=True, slots=True)
+class OfflineScope:
+    """The circumstances of a state that was read while a host had no internet.
+
+    Attributes:
+        domains: The site's own domains.
+        restarted: The units and containers that the drill has restarted during the cut.
+    """
+
+    cut: InternetCut
+    domains: tuple[str, ...] = ()
+    restarted: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +52,7 @@ class StateComparisonOptions:
         fault: The drill's fault, if one lies between the states.
         interrupted_jobs: The services of timers that an unclean stop cut off.
         recent_drills: How many seconds before the later state each earlier drill began and ended.
+        offline: The cut, if the later state was read during one.
     """
 
     isolated: bool = False
@@ -51,6 +67,7 @@ class StateComparisonOptions:
     interrupted_jobs: tuple[str, ...] = ()
     nodes: Mapping[str, str] = field(default_factory=dict, hash=False)
     recent_drills: tuple[tuple[float, float], ...] = ()
+    offline: OfflineScope | None = None
 
 
 @dataclass

@@ -155,6 +155,10 @@ class HostRecoveryWaiter:
         for loss in result.losses:
             self.announce(f"lost on {result.host}: {loss.explanation}", loss.problem.fix)
 
+    def is_due(self, now: float) -> bool:
+        """Return whether the next read is due."""
+        return isinstance(self.step, PollAgainDecision) and self.step.at <= now
+
     @property
     def _retries(self) -> bool:
         return isinstance(self.step, PollAgainDecision) and self.step.retries

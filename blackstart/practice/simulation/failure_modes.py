@@ -84,6 +84,8 @@ class SimulatedFailures(BaseModel):
     """Guests that stay off after they go down."""
     never_answers: frozenset[Subject] = frozenset()
     """Probe targets that stop responding after their node reboots: `service/web`, `dns/dns1`."""
+    needs_internet: frozenset[Subject] = frozenset()
+    """Probe targets that do not respond while their host is cut off from the internet."""
     slow: dict[Guest, Seconds] = {}
     """Guests that take this many seconds to boot, instead of 10."""
     moves: dict[Guest, Address] = {}

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Protocol
 from urllib.parse import urlsplit
 
+from blackstart.drills.faults.internet.steps import CutGuestInternetStep, CutHostInternetStep
 from blackstart.drills.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.drivers.base import CommandResult
 from blackstart.model.faults.practice_ups import PowerSequenceProgress
@@ -316,11 +317,20 @@ class SimulatedSiteState:
         host = name if kind in ("node", "guest") else self.host_of_subject(subject)
         if host is None:
             return True
-        if subject in self.lies.never_answers and self.was_rebooted(host):
+        if (subject in self.lies.never_answers and self.was_rebooted(host)) or (
+            subject in self.lies.needs_internet and self._is_offline(host)
+        ):
             return False
         return self.answers_ping(host) and (
             kind in ("node", "guest") or self.is_serving(host, kind)
         )
+
+    def _is_offline(self, name: str) -> bool:
+        """Return whether a host is cut off from the internet, on itself or on its node."""
+        guest = self.inventory.guests.get(name)
+        on_node = self.hosts[guest.node].in_effect(CutGuestInternetStep) if guest else ()
+        is_cut_on_node = any(guest and step.mac == guest.mac for step in on_node)
+        return is_cut_on_node or bool(self.hosts[name].in_effect(CutHostInternetStep))
 
     def host_of_subject(self, subject: str) -> str | None:
         """Return the host of a service, DNS server or DHCP server, or ``None`` if external."""

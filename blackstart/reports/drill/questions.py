@@ -8,6 +8,7 @@ from dataclasses import replace
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, DnsResolverOutage
+from blackstart.model.results import offline
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.dhcp_results import OFFERED_DNS, OFFERED_ROUTES
 from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
@@ -82,6 +83,7 @@ def rows_of_drill(recorded: RecordedDrill, summary: DrillSummary) -> tuple[Verdi
                     measured.items.append(item)
     if not summary.twin:  # the timing of twins says nothing about the real site
         _add_times(measured, recorded, summary)
+    measured.add_offline(offline.OfflineResult(**recorded.first_entry_data(offline.STEP)))
     if summary.monitors is not None:
         measured.add_monitors(summary.monitors)
     measured.add_gaps(sum(len(host.uncompared) for host in hosts if host.coverage is not None))

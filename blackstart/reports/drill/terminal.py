@@ -22,6 +22,7 @@ from blackstart.drills.safety.options import DrillObserver, ProgressMessage, Pro
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
+from blackstart.model.results import offline
 from blackstart.model.results.fixes import (
     labelled,
 )
@@ -311,7 +312,7 @@ def _first_of_each_invariant(judgements: list[Judgement]) -> list[Judgement]:
     shown = []
     for item in judgements:
         counts[item.name] += 1
-        is_loss = (item.name, item.verdict) == (CAME_BACK, Verdict.FAIL)
+        is_loss = item.name in (CAME_BACK, offline.INVARIANT) and item.verdict is Verdict.FAIL
         if is_loss or counts[item.name] <= MOST_BLOCKERS:
             shown.append(item)
     return shown

@@ -20,6 +20,7 @@ from blackstart.reports.survival.model import MEMORY, OOM_KILL, ServiceId
 
 _HOST_WIDE = frozenset(
     {MEMORY, "disk-fill", "clock-step", "cpu-load", "packet-loss", "lease-renewal"}
+    | {"internet-cut-off"}
 )
 """The faults that affect every service of a host that keeps running."""
 _SHUTDOWNS = frozenset({"guest-stop", "guest-reboot"})

@@ -14,6 +14,7 @@ from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.errors import BlackstartError, JournalError
 from blackstart.model.faults.table import faults, kind_of
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of
+from blackstart.model.results import offline
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -161,7 +162,7 @@ def _read_selection(directory: Path) -> _DrillFilter:
         [(scope.column, scope.broken) for scope in scopes],
         summary.targets,
         summary.strength.describe(),
-        sorted({(item.name, item.target, item.verdict) for item in judgements}),
+        sorted({(item.name, item.target, item.verdict, item.path) for item in judgements}),
         sorted({row.path for row in rows if row.result != "warning"}),
         {
             host.host: [host.coverage.compared.get(kind) for kind in ("unit", "container", "guest")]
@@ -190,7 +191,11 @@ def _read_outcomes(directory: Path, failed_boots: Collection[str]) -> DrillOutco
         healed_at = next((entry.at for entry in entries.of("fault.healed")), 0.0)
         has_failed_later = summary.verdict is not Verdict.FAIL and summary.id in failed_boots
         subjects = read_subjects(directory)
-        return DrillOutcomes(directory, summary, reach, subjects, then, healed_at, has_failed_later)
+        results = (offline.OfflineResult(**entry.data) for entry in entries.of(offline.STEP))
+        losses = tuple(loss for result in results for loss in result.losses)
+        return DrillOutcomes(
+            directory, summary, reach, subjects, then, healed_at, has_failed_later, losses
+        )
     return None
 
 

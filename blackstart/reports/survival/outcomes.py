@@ -6,10 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cached_property
+from itertools import starmap
 from pathlib import Path
 
 from blackstart.drills.invariants import came_back
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
+from blackstart.model.results.offline import OfflineLoss
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.observe.hoststate.comparison import display_name
@@ -40,6 +42,11 @@ _INVARIANTS = {
     "maas": ("maas-answers",),
 }
 """The kinds of declared subjects that have a row, with the invariants that judge them."""
+_OFFLINE_OUTCOMES = {
+    Verdict.FAIL: ServiceOutcome.FAILED,
+    Verdict.PASS: ServiceOutcome.TOLERATED,
+    Verdict.UNPROVEN: ServiceOutcome.UNPROVEN,
+}
 _START_ERROR_S = 2.0
 """Hosts report the age of a service in whole seconds, and a read takes time."""
 _Finding = tuple[ServiceOutcome, float | None]
@@ -62,6 +69,7 @@ class DrillOutcomes:
         then: The faults that followed the first.
         waited_until: When the drill stopped waiting for the target to recover before the undo.
         has_failed_later: Whether a later run has found a loss from the boot of a passed drill.
+        offline_losses: What did not work while a host had no internet.
     """
 
     directory: Path
@@ -71,6 +79,7 @@ class DrillOutcomes:
     then: tuple[str, ...] = ()
     waited_until: float = 0.0
     has_failed_later: bool = False
+    offline_losses: tuple[OfflineLoss, ...] = ()
 
     @cached_property
     def targets(self) -> tuple[ServiceId, ...]:
@@ -107,6 +116,10 @@ class DrillOutcomes:
         for machine in self.reach.machines.values():
             for name, finding in self._outcomes_on(machine):
                 outcomes.setdefault(ServiceId(machine.name, name), finding)
+        for loss in self.offline_losses:
+            for service in starmap(ServiceId, loss.services):
+                if outcomes.get(service, (None,))[0] is not ServiceOutcome.FAILED:
+                    outcomes[service] = _OFFLINE_OUTCOMES[loss.verdict], None
         return outcomes
 
     def concerns(self, service: ServiceId) -> bool:

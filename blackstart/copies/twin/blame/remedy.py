@@ -6,9 +6,11 @@ import shlex
 
 from blackstart.copies.twin.blame.decision import MissingTwinDependency
 from blackstart.copies.twin.blame.missing_resources import server_of, upstreams_of
-from blackstart.copies.twin.loss import TwinRegression
+from blackstart.copies.twin.loss import NO_NETWORK, TwinLimitation, TwinRegression
+from blackstart.linux.networks import is_address, is_in_site
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory
+from blackstart.observe.hoststate.agent.client_targets import is_site_name
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.invocation import blackstart_command
 
@@ -30,6 +32,16 @@ def needed_machines(loss: TwinRegression, before: HostState, inventory: Inventor
         if wanted & {name, f"{name}.{inventory.domain}", str(machine.address)}
         and inventory.ssh_of(node_of(inventory, name)) is not None
     ]
+
+
+def needs_internet(lack: TwinLimitation, before: HostState) -> bool:
+    """Return whether a twin's loss may be due to a peer or name that is outside the site."""
+    if not isinstance(lack, MissingTwinDependency):
+        return lack is NO_NETWORK
+    peers = filter(is_address, lack.machines)
+    is_local = [is_in_site(peer, before.addresses.value or ()) for peer in peers]
+    is_local = is_local or [is_site_name(name, ()) for name in lack.machines]
+    return lack.kind is NO_NETWORK and not any(is_local)
 
 
 def twin_drill_command(

@@ -138,7 +138,7 @@ M = TypeVar("M", Node, Guest)
 def _consenting(twin: Inventory, survey: TwinCandidates, name: str, machine: M) -> M:
     def fits(fault: str) -> bool:
         row = faults()[fault]
-        if row.beside or not row.has_drill:  # a restore needs the real backups
+        if row.beside or row.needs_internet or not row.has_drill:  # these need the real site
             return False
         if row.needs == "power-control":
             return name in twin.nodes

@@ -12,6 +12,7 @@ from blackstart.drills.engine.measurements.forecast import ForecastRecorder
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
+from blackstart.drills.engine.measurements.offline import OfflineObserver
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.reboots import RebootTimer
 from blackstart.drills.engine.measurements.reservations import RefusedRenewalObserver
@@ -29,6 +30,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)
     return [
         ConsoleRecorder(drill),
+        OfflineObserver(drill),
         ShareClientCoverage(drill),
         DhcpServerReporter(drill),
         DhcpLeaseObserver(drill),

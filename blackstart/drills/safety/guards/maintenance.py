@@ -30,10 +30,11 @@ class NoMaintenanceRunningGuard:
         tasks = site.cluster.running_tasks()
         if tasks.value is None:
             return unreadable_refusal("which tasks the cluster is running", tasks)
+        offline = {request.plan.target} if request.plan.internet_cut else set()
         inside = [
             name
             for name, guest in site.inventory.guests.items()
-            if guest.ssh and guest.running and name in request.expected_down
+            if guest.ssh and guest.running and name in request.expected_down | offline
         ]
         hosts = site.circumstances.running_maintenance((*_nodes_to_inspect(request), *inside))
         problems = work_problems(BlastRadius(request.impact), tasks, hosts)

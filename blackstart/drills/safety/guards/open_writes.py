@@ -22,6 +22,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardContext,
     unreadable_refusal,
 )
+from blackstart.drills.safety.guards.internet import refuse_remote_writes
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.model.faults.stalls import client_stall_s
@@ -40,6 +41,8 @@ class NoOpenWritesGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the outage could corrupt an open file, or if that cannot be determined."""
+        if cut := request.plan.internet_cut:
+            return refuse_remote_writes(request, cut)
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
             return SafetyGuardApproval("the fault is not an outage of a NAS", applies=False)

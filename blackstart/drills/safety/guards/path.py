@@ -12,6 +12,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardContext,
     unreadable_refusal,
 )
+from blackstart.drills.safety.guards.internet import refuse_tunnelled_login
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
 from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
@@ -83,6 +84,7 @@ class ControlPathSurvivesGuard:
         return (
             self._check_own_machine(request, here)
             or refuse_leased_undo(request, here)
+            or refuse_tunnelled_login(request)
             or self._check_jump_hosts(request)
             or self._check_gateways(request.site.inventory, here, falling)
             or self._check_bmc_names(request, here, falling)

@@ -7,6 +7,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
+from blackstart.drills.safety.guards.internet import refuse_remote_members
 from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
@@ -37,8 +38,10 @@ class ClustersSurviveGuard:
             [*(ruling.text for ruling in rulings), *_left_to_other_guards(request), *gaps]
         )
         refusal = refuse_if_degraded(rulings) or _refuse_unsaved_data(request)
-        return refusal or SafetyGuardApproval(
-            texts or "no cluster loses a member", applies=bool(texts)
+        return (
+            refusal
+            or refuse_remote_members(request)
+            or SafetyGuardApproval(texts or "no cluster loses a member", applies=bool(texts))
         )
 
 

@@ -117,6 +117,8 @@ class ConnectivityBeforeAfter:
     def is_newly_filtered(self, peer: str, protocol: str = "udp", port: int = 53) -> bool:
         """Return whether the host's firewall has begun to drop a request or its reply."""
         before, after = self.comparison.before, self.comparison.after
+        if self.comparison.rules.offline:  # the new rules are the drill's
+            return False
         if before.firewall == after.firewall or peer not in self.old.paths.keys() & self.new.paths:
             return False
         was = self._is_dropped(before, self.earlier, self.old.paths[peer], (protocol, port))

@@ -1,0 +1,231 @@
+"""Cut a host and its containers off from the internet, or a guest at its hypervisor."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+
+from blackstart.drills.faults.base import (
+    INTERNET_CUT,
+    NOTICES,
+    FaultConfirmation,
+    FaultPlan,
+    poll_until_proven,
+)
+from blackstart.drills.faults.internet.network import (
+    RESOLVE,
+    ROUTE_TO,
+    SURVEY,
+    HostNetwork,
+    route_to,
+)
+from blackstart.drills.faults.internet.steps import (
+    TABLE,
+    CutGuestInternetStep,
+    CutHostInternetStep,
+    CutInternetStep,
+    format_interfaces,
+    format_networks,
+)
+from blackstart.drills.faults.on_host import HostFault
+from blackstart.drills.faults.running_guests import running_guests
+from blackstart.drivers.base import SiteDrivers
+from blackstart.errors import Rejected
+from blackstart.model.faults.internet_cut import InternetCut
+from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol
+from blackstart.model.faults.strength import RealisticFaultCriteria
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
+from blackstart.model.values.text import join_first
+from blackstart.pace import paced
+
+EFFECT_S = paced(20.0)
+MAX_LISTED = 8
+NOT_COVERED = "the loss of a proxy on the LAN, or of the public names that a router resolves"
+TEST_HOST_RULES = (
+    f"nft list chain inet {TABLE} outbound >/dev/null || exit; "
+    "for address in 203.0.113.1 198.51.100.1 2001:db8:ffff::1; do "
+    'bash -c "echo >/dev/udp/$address/9" || ping -c 1 -W 1 $address; done >/dev/null 2>&1; '
+    f"nft list chain inet {TABLE} outbound"
+)
+"""Sends packets for the rules to drop, to addresses that nobody has (RFC 5737, RFC 3849)."""
+TEST_GUEST_RULES = f"nft list chain bridge {TABLE} from_guest"
+"""The guest's replies to the drill's pings show that its packets pass through the rules."""
+
+
+@dataclass(frozen=True)
+class InternetCutOffFault(HostFault):
+    """Cut ``target`` off from the internet; with ``at_hypervisor``, on the guest's node."""
+
+    target: str
+    at_hypervisor: bool = False
+    name: str = field(default="internet-cut-off", init=False)
+
+    def host(self, site: SiteDrivers) -> str:
+        """Return the host that gets the rules. For a guest without a login, that is its node."""
+        guest = site.inventory.guests.get(self.target)
+        if guest is None and self.at_hypervisor:
+            raise Rejected(f"{self.target} is not a guest; remove at_hypervisor=True")
+        return guest.node if guest and (self.at_hypervisor or not guest.ssh) else self.target
+
+    def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
+        """Return only the connection, because everything in the site must keep working."""
+        return (f"the internet for {self.target}",)
+
+    def changes(self, site: SiteDrivers) -> tuple[FaultStep, ...]:
+        """Return the step that creates the table. Raises ``DriverError``."""
+        return (self._survey(site)[0],)
+
+    def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
+        """Return what a real outage does, and the cut does not."""
+        return RealisticFaultCriteria(untested=(NOT_COVERED,))
+
+    def plan(self, site: SiteDrivers) -> FaultPlan:
+        """Return the plan with the extent of the cut. Raises ``DriverError``."""
+        step, cut, peers = self._survey(site)
+        return replace(
+            self.plan_changes(site, (step,)).with_parameters(
+                {NOTICES: [*self._notices(cut, peers)]}
+            ),
+            consent_required_from=tuple(dict.fromkeys((self.target, self.host(site)))),
+            state_before={INTERNET_CUT: cut.model_dump(mode="json")},
+        )
+
+    def _survey(self, site: SiteDrivers) -> tuple[FaultStep, InternetCut, list[str]]:
+        """Return the step, the extent of the cut, and the public peers of the target."""
+        host = HostNetwork.read(site.runner, self.host(site))
+        if host.lines["missing"]:
+            raise Rejected(f"{host.host}: the cut needs nft; install the package nftables there")
+        if host.host != self.target:
+            return self._survey_guest(site, host)
+        cut = _inspect(host, host.cut).model_copy(
+            update={"uncut_containers": host.uncut_containers}
+        )
+        ipv4, ipv6 = format_networks(cut.networks)
+        step = CutHostInternetStep(
+            ipv4=ipv4,
+            ipv6=ipv6,
+            bridges=format_interfaces({"docker0", *host.bridges}),
+            spared=format_interfaces({"lo", *host.spared}),
+        )
+        return step, cut, host.public_peers(cut)
+
+    def _survey_guest(
+        self, site: SiteDrivers, node: HostNetwork
+    ) -> tuple[FaultStep, InternetCut, list[str]]:
+        guest = site.inventory.guests[self.target]
+        address = str(guest.address)
+        cut, peers = InternetCut(networks=node.cut.networks), []
+        if guest.ssh:
+            inside = HostNetwork.read(site.runner, self.target)
+            networks = tuple(dict.fromkeys((*cut.networks, *inside.cut.networks)))
+            cut = _inspect(inside, inside.cut.model_copy(update={"networks": networks}))
+            peers = inside.public_peers(cut)
+        if obstacle := self._find_obstacle(site, node, cut):
+            raise Rejected(
+                f"{self.target} cannot be cut off at {node.host}, because {obstacle}; give it a "
+                "login, and run test_internet_outage, which cuts it off from inside"
+            )
+        if node.login == address:
+            problem = f"blackstart logs in to {node.host} through {self.target}"
+            cut = cut.model_copy(update={"login_problem": problem})
+        ipv4, ipv6 = format_networks(cut.networks)
+        return CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, mac=guest.mac), cut, peers
+
+    def _find_obstacle(self, site: SiteDrivers, node: HostNetwork, cut: InternetCut) -> str:
+        """Return why a cut at the hypervisor would miss the guest, or affect other machines."""
+        guest, guest_id = (
+            site.inventory.guests[self.target],
+            guest_id_and_tool(site.inventory, self.target).id,
+        )
+        if any(
+            len(other.cards) > 1 and guest_id in other.ids
+            for other in running_guests(site, node.host)
+        ):
+            return "it has several NICs, and may route for other machines"
+        if any(route.get("gateway") == str(guest.address) for route in node.routes):
+            return f"it is a router of {node.host}"
+        if not node.has_bridged(guest.mac):
+            return f"no Linux bridge there has seen its NIC {guest.mac}"
+        return "" if cut.allows(str(guest.address)) else "its own network is not known"
+
+    def _notices(self, cut: InternetCut, peers: Sequence[str]) -> Iterator[str]:
+        if peers:
+            yield f"{self.target} will lose these public peers: {join_first(peers, MAX_LISTED)}"
+        if cut.uncut_containers:
+            names = join_first(cut.uncut_containers, MAX_LISTED)
+            yield f"these containers are directly on the LAN, and keep the internet: {names}"
+
+    def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
+        """Confirm within 20 s that the counters of the rules have seen the target's packets."""
+        host = self.host(site)
+        command = TEST_HOST_RULES if host == self.target else TEST_GUEST_RULES
+        effect = "dropped" if host == self.target else "filtered"
+
+        def check_counters() -> FaultConfirmation:
+            result = site.runner.run(host, command, timeout_s=EFFECT_S)
+            counts = [*map(int, re.findall(r"counter packets (\d+)", result.stdout))]
+            if not counts:
+                return FaultConfirmation(False, f"{host}: the table {TABLE} does not exist")
+            if not any(counts):
+                text = (
+                    f"{host}: no packet has reached the rules; has {self.target} a default route?"
+                )
+                return FaultConfirmation(False, text)
+            text = (
+                f"{self.target} has no internet: {host} has {effect} {sum(counts)} of its packets"
+            )
+            return FaultConfirmation(True, text)
+
+        return poll_until_proven(site, check_counters, bound_s=EFFECT_S, host=host)
+
+
+def _inspect(network: HostNetwork, cut: InternetCut) -> InternetCut:
+    """Add the remote mounts of the target, and whether the cut would end its login."""
+    route = route_to(network.runner, network.host, network.login)
+    interface, problem = route.get("dev", ""), ""
+    if interface in cut.tunnels:
+        problem = f"blackstart logs in to {network.host} through the tunnel {interface}"
+    elif route.get("type") == "local" or network.is_container_link(interface):
+        problem = (
+            f"blackstart's login comes from {network.host} itself ({network.login}), as through a "
+            "reverse tunnel"
+        )
+    mounts = network.remote_mounts()
+    writes = tuple(text for texts in mounts.values() for text in texts)
+    update = {"login_problem": problem, "remote_mounts": tuple(mounts), "remote_writes": writes}
+    return cut.model_copy(update=update)
+
+
+def cut_off_internet(host: str, *, at_hypervisor: bool = False) -> InternetCutOffFault:
+    """Cut a node or guest and its containers off from the internet. With ``at_hypervisor``, the
+    cut is made on a guest's node, and outlasts the guest's reboot.
+    """
+    return InternetCutOffFault(host, at_hypervisor)
+
+
+def _simulated_survey(host: SimulatedHostProtocol) -> str:
+    machines = (host.inventory.nodes | host.inventory.guests).values()
+    routes = [{"dst": str(machine.address), "dev": "eth0"} for machine in machines]
+    lines = ['links [{"ifname": "eth0", "link_type": "ether"}]', f"routes {json.dumps(routes)}"]
+    lines += (f"fdb {guest.mac}" for guest in host.inventory.guests_of(host.name).values())
+    return "\n".join([*lines, "login 198.51.100.73"])
+
+
+def _simulated_counters(host: SimulatedHostProtocol) -> str:
+    is_cut = any(isinstance(step, CutInternetStep) for step in host.pending.values())
+    return "counter packets 3" if is_cut else ""
+
+
+CHANGES = (
+    CutHostInternetStep(ipv4="10.7.3.0/24", ipv6="fd73::/64", bridges='"aa"', spared='"bb"'),
+    CutGuestInternetStep(ipv4="10.7.3.0/24", ipv6="fd73::/64", mac="bc:24:11:73:51:73"),
+)
+ANSWERS: Answers = {
+    SURVEY: _simulated_survey,
+    ROUTE_TO.format(ANY): lambda _: '[{"dev": "eth0"}]',
+    RESOLVE.format(ANY): lambda _: "",
+    TEST_HOST_RULES: _simulated_counters,
+    TEST_GUEST_RULES: _simulated_counters,
+}
