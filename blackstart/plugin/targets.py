@@ -438,7 +438,8 @@ def describe_drills_on_nodes(items: Iterable[pytest.Item], inventory: Inventory)
         marker = item.get_closest_marker("drill")
         if marker is None or item.get_closest_marker("skip") or not hasattr(item, "callspec"):
             continue
-        if marker.kwargs.get("serving") in ("nas", "nfs"):  # these have always run on nodes
+        is_of_nas = marker.kwargs.get("serving") in ("nas", "nfs")
+        if is_of_nas or marker.kwargs.get("fault") == "internet-cut-off":  # always ran on nodes
             continue
         target = current_parameters(item).get("target_host")
         if marker.kwargs.get("named_without_guests"):

@@ -36,6 +36,7 @@ def excuse_expected_losses(comparison: HostStateChangesBuilder) -> None:
     if (scope := comparison.rules.offline) is None:
         return
     before = comparison.before
+    _attribute_removed_containers(comparison, scope)
     problems = [*comparison.lost, *comparison.pending]
     expected = {problem.key for problem in problems if _is_public(problem, comparison, scope)}
     for cause in group_by_cause([item for item in problems if item.key not in expected], before):
@@ -56,6 +57,16 @@ def excuse_expected_losses(comparison: HostStateChangesBuilder) -> None:
 
     comparison.lost, comparison.pending = kept(comparison.lost), kept(comparison.pending)
     comparison.unread = [item for item in comparison.unread if item.part in _COMPARED]
+
+
+def _attribute_removed_containers(comparison: HostStateChangesBuilder, scope: OfflineScope) -> None:
+    """Let a restarted unit explain the containers that are gone, as after ``compose down``."""
+    present = comparison.after.containers.value or {}
+    for problems in (comparison.lost, comparison.pending):
+        for index, problem in enumerate(problems):
+            if problem.part == "containers" and problem.subject not in present:
+                needs = (*problem.needs, *sorted(scope.restarted))
+                problems[index] = problem.model_copy(update={"needs": needs})
 
 
 def _is_public(

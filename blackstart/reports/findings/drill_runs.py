@@ -17,6 +17,7 @@ from blackstart.drills.safety.scenario_id import function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.results import offline
 from blackstart.model.results.fixes import (
     join_fixes,
 )
@@ -192,10 +193,9 @@ def _cause(
 ) -> CheckResultInRun:
     problem = "; ".join(dict.fromkeys(failure.problem for failure in failures))
     fix = join_fixes(failure.fix for failure in failures)
-    # The undo has restarted what did not restart by itself.
-    works = (
-        failures[0].name == EngineVerdictReason.NOT_HEALED and summary.marks.reverted_at is not None
-    )
+    # The undo has restarted what did not restart by itself, or has restored the internet.
+    is_undone = failures[0].name in (EngineVerdictReason.NOT_HEALED, offline.INVARIANT)
+    works = is_undone and summary.marks.reverted_at is not None
     update = {"paths": (path, *_consequences(summary, path)) if path else (), "works": works}
     # In another test, the same name may mean anything.
     if failures[0].name in (*summary.custom_invariants, *WORKLOAD_INVARIANTS):

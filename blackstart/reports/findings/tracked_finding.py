@@ -17,6 +17,8 @@ from pydantic import Field
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.races import StartupRace
+from blackstart.model.outages.operation import COLD_START
+from blackstart.model.results import offline
 from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.model.results.finding import (
     LEFT_STOPPED,
@@ -177,7 +179,8 @@ class TrackedFinding(RecordWithFix):
     @property
     def subject(self) -> str:
         """The name of what failed, such as ``nginx.service`` or ``ports/80/tcp``."""
-        return self.item.split("/", 2)[-1].removeprefix("units/") or self.target
+        path = self.item.removeprefix(offline.PATH_PREFIX)
+        return path.split("/", 2)[-1].removeprefix("units/") or self.target
 
     @property
     def present_problem(self) -> str:
@@ -231,6 +234,7 @@ class TrackedFinding(RecordWithFix):
             problem=self.present_problem,
             fix=self.present_fix,
             path=self.item or None,
+            harms=(COLD_START,) if self.claim == offline.INVARIANT else (),
             touches=self.details.targets,
             services=self.details.services,
             origin=FindingOrigin.from_check_name(self.claim) if is_check else FindingOrigin.DRILL,

@@ -11,6 +11,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, subjects_of
+from blackstart.model.results import offline
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
@@ -60,7 +61,9 @@ def read_items(
     by_host: dict[str, list[TrackedFinding]] = {}
     of_monitors = [finding for finding in findings if finding.claim == MONITORS_AGREE]
     for finding in (finding for finding in findings if finding not in of_monitors):
-        if (finding.item or finding.claim == CAME_BACK) and finding.target in readers:
+        # A read with the internet says nothing about a loss without it.
+        is_of_host = finding.claim != offline.INVARIANT and finding.target in readers
+        if is_of_host and (finding.item or finding.claim == CAME_BACK):
             by_host.setdefault(finding.target, []).append(finding)
     reads = {
         host: partial(_read_host, readers[host], rules_for(site.inventory, host), drills, own)

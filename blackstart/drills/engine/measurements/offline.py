@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
 
@@ -37,6 +37,7 @@ from blackstart.observe.hoststate.offline import EXPECTED
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 
 POLL_S = 3.0
+Services = tuple[tuple[str, str], ...]
 
 
 @dataclass
@@ -178,7 +179,8 @@ class OfflineObserver(Measurement):
                 services = _services_of(host, problems)
                 label = display_name(services[0][1]) if services else host
                 evidence = loss.evidence[:-1]  # the last line has the path for all drills
-                item, judgement = self._failure(host, loss.path, label, loss.reason, services)
+                paths = (loss.path, *loss.other_paths)
+                item, judgement = self._failure(host, paths, label, loss.reason, services)
                 cause = came_back.NAME if loss.problem.key in still_lost else ""
                 yield item, judgement.model_copy(update={"evidence": evidence, "caused_by": cause})
             if result.unread:
@@ -195,7 +197,7 @@ class OfflineObserver(Measurement):
             if is_tolerated(subject, self._tolerances, self._today):
                 yield OfflineLoss(label=subject, verdict=Verdict.PASS, services=services), None
                 continue
-            item, judgement = self._failure(host, subject, subject, reason, services)
+            item, judgement = self._failure(host, [subject], subject, reason, services)
             if subject in self.drill.unrecovered:
                 judgement = judgement.model_copy(
                     update={"cause": reason, "reason": reason, "fix": ""}
@@ -203,20 +205,20 @@ class OfflineObserver(Measurement):
             yield item, judgement
 
     def _failure(
-        self, host: str, path: str, label: str, reason: str, services: tuple[tuple[str, str], ...]
+        self, host: str, paths: Sequence[str], label: str, reason: str, services: Services
     ) -> tuple[OfflineLoss, Judgement]:
         if self._is_cut_short and len(self.drill.plans) > 1:
             reason += "; it may have needed more time than `max_duration:` allows"
             return self._unproven(host, label, reason)
-        path = PATH_PREFIX + path
         judgement = Judgement(
             name=INVARIANT,
             target=host,
             verdict=Verdict.FAIL,
             reason=f"{label} needs the internet: {reason}",
-            path=path,
+            path=PATH_PREFIX + paths[0],
         )
-        fix = Fix.advice(f"remove that dependency, or add the path '{path}' to `tolerate:`")
+        entries = ", ".join(f"'{PATH_PREFIX}{path}'" for path in paths)
+        fix = Fix.advice(f"remove that dependency, or add to `tolerate:` {entries}")
         return OfflineLoss(
             label=label, verdict=Verdict.FAIL, services=services
         ), judgement.with_fix(fix)
@@ -226,7 +228,7 @@ class OfflineObserver(Measurement):
         return OfflineLoss(label=label, verdict=Verdict.UNPROVEN), judgement
 
 
-def _services_of(host: str, problems: Iterable[StateRegression]) -> tuple[tuple[str, str], ...]:
+def _services_of(host: str, problems: Iterable[StateRegression]) -> Services:
     """Return the machine and the name of each unit or container that has one of these problems."""
     services = (
         (problem.subject.partition("/")[0], owner_of(problem.inner))
