@@ -139,6 +139,10 @@ nodes:
       nas-cut-off:
         until: 2099-12-31
         reason: the rack exists to be broken
+      # It may take the internet from a guest that consents too, even through that guest's reboot.
+      internet-cut-off:
+        until: 2099-12-31
+        reason: the rack exists to be broken
       # Reset without a shutdown, as after a kernel crash.
       hard-reset:
         until: 2099-12-31
@@ -355,6 +359,12 @@ guests:
         until: 2099-12-31
         reason: the rack exists to be broken
       lease-renewal:
+        until: 2099-12-31
+        reason: the rack exists to be broken
+      internet-cut-off:
+        until: 2099-12-31
+        reason: the rack exists to be broken
+      guest-reboot:
         until: 2099-12-31
         reason: the rack exists to be broken
 

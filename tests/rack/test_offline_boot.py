@@ -1,0 +1,69 @@
+"""A guest boots while its hypervisor cuts it off from a mock internet."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.rack.command import on
+from tests.support.rack.drills import DrillRoom
+
+pytestmark = pytest.mark.usefixtures("pristine_again")
+
+PUBLIC = "203.0.113.80"
+DOWNLOAD = f"curl -fsS -m 10 -o /dev/null http://{PUBLIC}/"
+WATCH = f"while :; do {DOWNLOAD} && echo up || echo down; sleep 3; done >/run/internet.log"
+DROP_IN = "/etc/systemd/system/app.service.d"
+
+
+@pytest.fixture(scope="module")
+def internet(inside, tmp_path_factory):
+    """Serve a public address on the rack's gateway, and watch it from a guest on the same node."""
+    subprocess.run(["ip", "address", "add", PUBLIC, "dev", "lo"], check=True)
+    command = [sys.executable, "-m", "http.server", "--bind", PUBLIC, "80"]
+    server = subprocess.Popen(
+        command, cwd=tmp_path_factory.mktemp("www"), stderr=subprocess.DEVNULL
+    )
+    try:
+        on("app1", f"{DOWNLOAD} --retry 5 --retry-connrefused")
+        on("k3s2", f"systemd-run --quiet --unit=watch sh -c '{WATCH}'")
+        yield
+    finally:
+        server.kill()
+        server.wait()
+        subprocess.run(["ip", "address", "delete", f"{PUBLIC}/32", "dev", "lo"], check=True)
+
+
+def boot_offline(directory):
+    scenario = "test_guest_boots_without_internet"
+    return DrillRoom(directory).run(scenario, "app1", file="test_offline.py")
+
+
+def require_only_the_guest_was_cut_off():
+    assert set(on("k3s2", "cat /run/internet.log").split()) == {"up"}
+    assert "blackstart" not in on("pve2", "nft list tables")
+    on("app1", DOWNLOAD)
+
+
+def test_self_contained_guest_boots_without_the_internet(internet, tmp_path):
+    result = boot_offline(tmp_path)
+
+    assert result.exit_code == 0, result.terminal
+    assert ("works-offline", "app1") in result.in_summary("pass")
+    require_only_the_guest_was_cut_off()
+
+
+def test_guest_that_downloads_at_boot_fails_with_its_log_line(internet, tmp_path):
+    settings = f"[Service]\nExecStartPre={DOWNLOAD}\nRestart=always\nRestartSec=5\n"
+    on("app1", f"mkdir {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
+    on("app1", "systemctl daemon-reload")
+
+    result = boot_offline(tmp_path)
+
+    assert result.exit_code == 1, result.terminal
+    assert result.in_summary("fail").keys() == {("works-offline", "app1")}
+    assert "app needs the internet" in result.terminal
+    assert "curl: (28)" in result.terminal
+    require_only_the_guest_was_cut_off()
