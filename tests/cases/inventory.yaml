@@ -26,6 +26,7 @@ nodes:
       packet-loss: {until: 2099-12-31}
       cpu-load: {until: 2099-12-31}
       rehearsal: {until: 2099-12-31}
+      internet-cut-off: {until: 2099-12-31}
   a2:
     address: 10.0.0.12
     api: proxmox
@@ -77,6 +78,7 @@ guests:
       service-kill: {until: 2099-12-31}
       mark: {until: 2099-12-31}
       restore: {until: 2099-12-31}
+      internet-cut-off: {until: 2099-12-31}
   dns1:
     vmid: 102
     kind: qemu
@@ -92,6 +94,7 @@ guests:
       service-restart: {until: 2099-12-31}
       service-stop: {until: 2099-12-31}
       image-sync: {until: 2099-12-31}
+      internet-cut-off: {until: 2099-12-31}
   dns2:
     vmid: 103
     kind: lxc

@@ -227,6 +227,7 @@ CASES_BY_FUNCTION = {
     ),
     "custom_fault": simple(mark, "mark", "box"),
     "cut_off_from_nas": simple(api.cut_off_from_nas, "nas-cut-off", "a2"),
+    "cut_off_internet": simple(api.cut_off_internet, "internet-cut-off", "a1"),
     "fill_disk": simple(api.fill_disk, "disk-fill", "box", SHARES),
     "fill_memory": simple(api.fill_memory, "memory", "box", SHARES),
     "fill_memory_until_oom": simple(
@@ -308,6 +309,7 @@ KEYS = {
     "memory": "max_duration max_share units exclude_units",
     "nas-stop": "max_duration protocols exclude_units",
     "nas-block": "max_duration protocols",
+    "internet-cut-off": "max_duration",
     "disk-fill": "max_duration max_share",
     "image-sync": "max_share",
     "packet-loss": "max_duration max_loss max_delay",

@@ -50,6 +50,14 @@ def test_killing_blackstart_during_a_drill_with_three_faults_leaves_no_fault_in_
     assert not swept.failures, "\n".join(swept.failures[:20])
 
 
+def test_killing_blackstart_during_a_restart_without_the_internet_leaves_no_fault_in_place(
+    root: Path,
+) -> None:
+    swept = sweep(root, "internet-cut-off", then=[("service-restart", "box")])
+    assert sum(point == "after deadman.armed" for point in swept.points) == 2
+    assert not swept.failures, "\n".join(swept.failures[:20])
+
+
 def test_kill_at_every_step_sweep_covers_every_built_in_fault_that_has_a_drill() -> None:
     swept = {fault_of(family).name for family in FAMILIES}
     assert swept == {"mark", *(name for name, row in SHIPPED.items() if row.has_drill)}

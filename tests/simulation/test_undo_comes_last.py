@@ -20,6 +20,7 @@ END_OF_EVENT = {
     "nas-block": {"drop-nft-table"},
     "nas-stale": {"reexport"},
     "nas-cut-off": {"drop-nft-table"},
+    "internet-cut-off": {"drop-nft-table"},
     "memory": {"end-own-unit", "unmount"},
     "image-sync": {"end-own-unit", "unmount"},
     "service-stop": {"release-unit", "start-unit"},

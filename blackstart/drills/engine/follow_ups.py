@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 
+from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.faults.base import (
@@ -34,6 +35,7 @@ from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
 RENEWAL = "lease-renewal"
@@ -47,7 +49,7 @@ counts as healthy until then.
 """
 
 
-def nest_in_cut(first: FaultPlan, plan: FaultPlan) -> FaultPlan:
+def nest_in_cut(inventory: Inventory, first: FaultPlan, plan: FaultPlan) -> FaultPlan:
     """Return the plan of a follow-up fault, whose undo first restores the internet if it is cut.
 
     Raises ``UsageError`` if the fault would end the cut, or could not be undone during it.
@@ -55,10 +57,10 @@ def nest_in_cut(first: FaultPlan, plan: FaultPlan) -> FaultPlan:
     if (cut := first.internet_cut) is None:
         return plan
     host = undo_host(first)
-    if host in plan.nodes_down or (kind_of(plan.fault).stops_guest and plan.target == host):
+    if host in hosts_shut_down(plan, inventory):
         raise UsageError(
-            f"{plan.fault} of {host} would end the cut; only the boot of a guest can be drilled, "
-            "with cut_off_internet(guest, at_hypervisor=True)"
+            f"{plan.fault} of {plan.target} would end the cut; only the boot of a guest can be "
+            "drilled, with cut_off_internet(guest, at_hypervisor=True)"
         )
     if not plan.undo:
         return plan

@@ -287,7 +287,7 @@ class DrillHostStates:
         scopes: Mapping[str, OfflineScope],
         tolerate: Sequence[Tolerance],
     ) -> dict[str, HostRecoveryWaiter]:
-        """Return a wait for each host during an outage of the internet, for ``read_apart``."""
+        """Return a wait for each of these hosts during an outage of the internet."""
         inventory = self.site.inventory
         today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
 
@@ -298,7 +298,8 @@ class DrillHostStates:
             )
             return replace(wait, reader=copy(wait.reader), assess=compare, announce=None)
 
-        return {name: offline(name, wait) for name, wait in self._begin_waits(deadlines).items()}
+        waits = self._begin_waits(deadlines)
+        return {name: offline(name, waits[name]) for name in scopes}
 
     def read_apart(self, waits: Mapping[str, HostRecoveryWaiter]) -> None:
         """Add a read to each wait, without recording it as the host's state after the fault."""

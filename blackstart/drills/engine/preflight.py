@@ -323,7 +323,7 @@ class DrillPreflight(DrillComponent):
             raise Refusal([f"{NoOpenFaultsGuard.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:
             first = first.with_parameters({strength.KEY: tuned.strength.model_dump(mode="json")})
-        others = [nest_in_cut(first, plan) for plan in others]
+        others = [nest_in_cut(site.inventory, first, plan) for plan in others]
         plans = with_client_effects(site, drill.options, (first, *others))
         drill.plans = [self._with_deadman(plan, number) for number, plan in enumerate(plans)]
         drill.min_duration_s = tuned.hold_s

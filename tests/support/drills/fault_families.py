@@ -22,6 +22,7 @@ from blackstart.drills.faults.image_sync import sync_maas_images
 from blackstart.drills.faults.image_sync_under_pressure import (
     sync_maas_images_under_memory_pressure,
 )
+from blackstart.drills.faults.internet.fault import cut_off_internet
 from blackstart.drills.faults.lease_renewal import renew_lease
 from blackstart.drills.faults.memory import fill_memory, fill_memory_until_oom
 from blackstart.drills.faults.nas import (
@@ -130,6 +131,8 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "cpu-load": ("a1", load_cpu),
     "packet-loss": ("a1", lose_packets),
     "nas-cut-off": ("a2", cut_off_from_nas),
+    "internet-cut-off": ("box", cut_off_internet),
+    "internet-cut-off-at-node": ("box", lambda guest: cut_off_internet(guest, at_hypervisor=True)),
     "mark": ("box", mark),
     "rehearsal": (
         "a1",

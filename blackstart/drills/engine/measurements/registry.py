@@ -12,7 +12,7 @@ from blackstart.drills.engine.measurements.forecast import ForecastRecorder
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
 from blackstart.drills.engine.measurements.memory import MemorySampler
 from blackstart.drills.engine.measurements.monitors import DrillMonitoringReader
-from blackstart.drills.engine.measurements.offline import OfflineObserver
+from blackstart.drills.engine.measurements.offline.observer import OfflineObserver
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.reboots import RebootTimer
 from blackstart.drills.engine.measurements.reservations import RefusedRenewalObserver

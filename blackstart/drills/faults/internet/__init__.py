@@ -1,5 +1,5 @@
 """The ``internet-cut-off`` fault. Start with ``fault.py``.
 
 ``network.py`` reads what belongs to the site, and ``steps.py`` has the nftables rules.
-``drills/engine/measurements/offline.py`` judges the site during the cut.
+``drills/engine/measurements/offline/`` judges the site during the cut.
 """

@@ -1,0 +1,171 @@
+"""Turn the readings from an outage of the internet into judgements."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime
+
+from blackstart.drills.engine.context import DrillComponent
+from blackstart.drills.engine.measurements.offline.targets import local_subjects
+from blackstart.drills.invariants import came_back
+from blackstart.errors import DriverError
+from blackstart.model.faults.internet_cut import InternetCut
+from blackstart.model.outages.subjects import host_of_subject
+from blackstart.model.results.fixes import Fix
+from blackstart.model.results.host_comparison import service_path
+from blackstart.model.results.offline import (
+    INVARIANT,
+    PATH_PREFIX,
+    STEP,
+    OfflineLoss,
+    OfflineResult,
+)
+from blackstart.model.results.verdict import Judgement, Verdict
+from blackstart.model.site.inventory import Tolerance
+from blackstart.model.snapshots.differences import is_tolerated
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.offline import EXPECTED
+
+Services = tuple[tuple[str, str], ...]
+
+
+@dataclass
+class OfflineJudge(DrillComponent):
+    """The last readings of a cut.
+
+    Attributes:
+        hosts: The comparison of each host, or why it could not be read.
+        declared: The reason for each of the inventory's subjects that did not work.
+        stopped: The last error of each restarted service that did not run, by its host and key.
+        is_cut_short: Whether the consent's limit ended the wait for a restart or a boot.
+    """
+
+    hosts: dict[str, RecoveryAssessment | DriverError] = field(default_factory=dict)
+    declared: dict[str, str] = field(default_factory=dict)
+    stopped: dict[tuple[str, str], str] = field(default_factory=dict)
+    is_cut_short: bool = False
+    _losses: list[OfflineLoss] = field(default_factory=list)
+
+    @property
+    def _today(self) -> date:
+        return datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+
+    @property
+    def tolerances(self) -> list[Tolerance]:
+        """The inventory's entries, including those that apply only during a cut."""
+        return [
+            entry.model_copy(update={"path": entry.path.removeprefix(PATH_PREFIX)})
+            for entry in self.site.inventory.tolerate
+        ]
+
+    def tolerates(self, path: str) -> bool:
+        """Return whether the inventory allows an item to need the internet."""
+        return is_tolerated(path, self.tolerances, self._today)
+
+    def judge(self, cut: InternetCut) -> Iterator[Judgement]:
+        """Yield a judgement for each loss, or one pass, and journal the result."""
+        target = self.drill.plan.target
+        compared = len(local_subjects(self.drill, cut))
+        expected: list[str] = []
+        reported = set()
+        for host, result in self.hosts.items():
+            if isinstance(result, DriverError):
+                yield self._unproven(host, host, f"it could not be read during the cut: {result}")
+                continue
+            yield from self._judge_host(result)
+            compared += sum(result.changes.compared.get(kind, 0) for kind in ("unit", "container"))
+            outbound = [warning for warning in result.warnings if warning.kind == EXPECTED]
+            expected += (f"{display_name(name)} on {on}" for on, name in _services(host, outbound))
+            if result.losses or result.tolerated or outbound:
+                reported.add(host)
+        for (host, key), error in self.stopped.items():
+            if host not in reported:
+                reason = ": ".join(filter(None, ("it did not start", error)))
+                yield from self._judge_item(host, key, service_path(host, key), reason)
+        for subject, reason in self.declared.items():
+            host = host_of_subject(self.site.inventory, subject) or target
+            yield from self._judge_item(host, subject, subject, reason)
+        record = OfflineResult(compared=compared, losses=(*self._losses,), expected=(*expected,))
+        self.log.write(STEP, **record.model_dump(mode="json"))
+        if all(loss.verdict is Verdict.PASS for loss in self._losses):
+            reason = "local names resolved and local services answered without the internet"
+            if self._losses:
+                reason += f"; tolerated: {join_first_names(loss.label for loss in self._losses)}"
+            if expected:
+                reason += f"; expected losses: {join_first_names(expected)}"
+            yield Judgement(name=INVARIANT, target=target, verdict=Verdict.PASS, reason=reason)
+
+    def _judge_host(self, result: RecoveryAssessment) -> Iterator[Judgement]:
+        host = result.host
+        later = self.drill.hosts.records[host].assess(self.site.inventory, host, self._today)
+        still_lost = {key for loss in (later.losses if later else ()) for key in loss.keys}
+        for loss in result.losses:
+            problem = loss.problem
+            services = _services(host, (problem, *loss.consequences))
+            label = display_name(services[0][1]) if services else host
+            if self.is_cut_short and not (problem.looping or problem.after == "failed"):
+                yield self._ended_early(host, label, loss.reason)
+                continue
+            paths = (loss.path, *loss.other_paths)
+            yield self._failure(host, label, paths, loss.reason, services).model_copy(
+                update={
+                    "evidence": loss.evidence[:-1],  # the last line has the paths for all drills
+                    "caused_by": came_back.NAME if problem.key in still_lost else "",
+                }
+            )
+        if result.unread:
+            yield self._unproven(host, host, result.unread[0].text)
+        for service in _services(host, (problem for problem, _ in result.tolerated)):
+            self._record(display_name(service[1]), Verdict.PASS, (service,))
+
+    def _judge_item(self, host: str, name: str, path: str, reason: str) -> Iterator[Judgement]:
+        label, services = display_name(name), ((host, name),)
+        if self.tolerates(path):
+            self._record(label, Verdict.PASS, services)
+        elif self.is_cut_short:
+            yield self._ended_early(host, label, reason)
+        elif name in self.drill.unrecovered:  # it is down with the internet too
+            self._record(label, Verdict.FAIL, services)
+            reason = f"{label} has not recovered: {reason}"
+            yield Judgement(name=INVARIANT, target=host, verdict=Verdict.FAIL, reason=reason)
+        else:
+            yield self._failure(host, label, [path], reason, services)
+
+    def _failure(
+        self, host: str, label: str, paths: Sequence[str], reason: str, services: Services
+    ) -> Judgement:
+        self._record(label, Verdict.FAIL, services)
+        entries = ", ".join(f"'{PATH_PREFIX}{path}'" for path in paths)
+        return Judgement(
+            name=INVARIANT,
+            target=host,
+            verdict=Verdict.FAIL,
+            reason=f"{label} needs the internet: {reason}",
+            path=PATH_PREFIX + paths[0],
+        ).with_fix(Fix.advice(f"remove that dependency, or add to `tolerate:` {entries}"))
+
+    def _ended_early(self, host: str, label: str, reason: str) -> Judgement:
+        reason = f"{label} may need more time than `max_duration:` allows: {reason}"
+        return self._unproven(host, label, reason)
+
+    def _unproven(self, host: str, label: str, reason: str) -> Judgement:
+        self._record(label, Verdict.UNPROVEN, ())
+        return Judgement(name=INVARIANT, target=host, verdict=Verdict.UNPROVEN, reason=reason)
+
+    def _record(self, label: str, verdict: Verdict, services: Services) -> None:
+        self._losses.append(OfflineLoss(label=label, verdict=verdict, services=services))
+
+
+def _services(host: str, problems: Iterable[StateRegression]) -> Services:
+    """Return the machine and the name of each unit or container that has one of these problems."""
+    services = (
+        (problem.subject.partition("/")[0], owner_of(problem.inner))
+        if problem.inner
+        else (host, owner_of(problem))
+        for problem in problems
+    )
+    return tuple(service for service in dict.fromkeys(services) if service[1])

@@ -1,0 +1,168 @@
+"""Read the site during an outage of the internet, until everything local works."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+
+from blackstart.drills.engine.clock import DrillAborted
+from blackstart.drills.engine.duration_limit import GRACE_S, FaultDurationLimit
+from blackstart.drills.engine.measurements.base import Measurement
+from blackstart.drills.engine.measurements.offline.judge import OfflineJudge
+from blackstart.drills.engine.measurements.offline.targets import declared_losses
+from blackstart.drills.engine.reminder import wait_reporter
+from blackstart.drills.faults.restore.status import read_statuses
+from blackstart.drills.faults.restore.steps import restore_steps
+from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.model.faults.internet_cut import InternetCut
+from blackstart.model.faults.service_target import split_service_key
+from blackstart.model.network.address_map import address_map
+from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.hosting import node_of
+from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.clients.site import site_resolvers
+from blackstart.observe.hoststate.comparison import OfflineScope
+from blackstart.observe.hoststate.logs import read_failure_reason, read_logs
+from blackstart.observe.hoststate.read import READ_S
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
+
+POLL_S = 3.0
+
+
+@dataclass
+class OfflineObserver(Measurement):
+    """Compares the site with its baseline before the internet returns."""
+
+    _judge: OfflineJudge = field(init=False)
+    _limit_at: float = math.inf
+    _is_comparing: bool = False
+
+    def __post_init__(self) -> None:
+        self._judge = OfflineJudge(self.drill)
+
+    def on_fault_active(self) -> None:
+        """Start to count the consents' ``max_duration``, which covers the follow-up faults too."""
+        plan = self.drill.plan
+        hosts = plan.consent_required_from if plan.internet_cut else ()
+        consents = (self.site.inventory.may_break(host).get(plan.fault) for host in hosts)
+        limits = (consent.max_duration for consent in consents if consent and consent.max_duration)
+        self._limit_at = self.site.clock.monotonic() + min(limits, default=math.inf)
+
+    def abort_reason(self) -> DrillAborted | None:
+        """End a cut that a slow follow-up fault has kept active for too long."""
+        if self._is_comparing or self.site.clock.monotonic() <= self._limit_at + GRACE_S:
+            return None
+        return FaultDurationLimit(self.site, self.drill.plan, self.site.clock).error()
+
+    def on_hold_end(self) -> None:
+        """Wait until everything local works, or its budget or the consent's limit has ended."""
+        drill, clock, judge = self.drill, self.site.clock, self._judge
+        if (cut := drill.plan.internet_cut) is None:
+            return
+        self._is_comparing = True
+        self.log.waiting(f"checking the site while {drill.plan.target} has no internet")
+        report = wait_reporter(drill.clock, self.log.waiting)
+        waits = self._begin_waits(cut)
+        polls = (
+            partial(self._poll_declared, cut, read_facts=False),
+            partial(self._poll_hosts, waits),
+            self._poll_restarted,
+            partial(self._poll_declared, cut, read_facts=True),
+        )
+        while True:
+            is_at_limit = clock.monotonic() + POLL_S >= self._limit_at
+            awaited: list[str] = []
+            # The slow reads come last, and none of them reaches a guest that is still booting.
+            for poll in polls:
+                awaited += poll() if is_at_limit or not awaited else ()
+            if is_at_limit or not awaited:
+                break
+            report("; ".join(awaited))
+            clock.sleep(POLL_S)
+        judge.is_cut_short = bool(awaited) and len(drill.plans) > 1
+        for host, wait in waits.items():
+            if isinstance(result := wait.outcome, RecoveryAssessment):
+                logs = read_logs(wait.reader.runner, host, result.owners, result.before)
+                result = result.with_logs(logs)
+            judge.hosts[host] = result
+
+    def _deadline(self, budget_s: float) -> float:
+        return self.drill.began_at + min(budget_s, self.drill.options.budget_s)
+
+    def _begin_waits(self, cut: InternetCut) -> Mapping[str, HostRecoveryWaiter]:
+        drill, inventory = self.drill, self.site.inventory
+        restarted = {plan.target: plan.stopped_services for plan in drill.plans[1:]}
+        deadlines, scopes = {}, {}
+        for host in self._affected_hosts():
+            deadlines[host] = self._deadline(boot_budget_s(inventory, host))
+            owners = self._owners(host, restarted.get(host, ()))
+            scopes[host] = OfflineScope(cut, (inventory.domain,), owners)
+        return drill.hosts.begin_offline_waits(deadlines, scopes, self._judge.tolerances)
+
+    def _affected_hosts(self) -> list[str]:
+        """Return the target or else its node, and the hosts that use it as their resolver."""
+        inventory, baselines = self.site.inventory, self.drill.hosts.baselines
+        target = self.drill.plan.target
+        machines = address_map(inventory, self.drill.before)
+        return [
+            host
+            for host, state in baselines.items()
+            if host == (target if target in baselines else node_of(inventory, target))
+            or target in map(machines.machine_at, site_resolvers(state))
+        ]
+
+    def _owners(self, host: str, keys: Iterable[str]) -> frozenset[str]:
+        """Return services as a comparison names them, which knows a container by its project."""
+        state = self.drill.hosts.baselines.get(host)
+        names = {split_service_key(key)[0] for key in keys}
+        containers = (state.engines.value or {}) if state else {}
+        return frozenset(
+            {*names, *(f"container {key}" for key in containers if containers[key].name in names)}
+        )
+
+    def _poll_declared(self, cut: InternetCut, *, read_facts: bool) -> list[str]:
+        """Check the inventory's targets, and return those that may still come back in time."""
+        budgets = {subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)}
+        now = self.site.clock.monotonic()
+        self._judge.declared = dict(declared_losses(self.drill, cut, read_facts=read_facts))
+        return [
+            subject
+            for subject in self._judge.declared
+            if now < self._deadline(budgets[subject]) and not self._judge.tolerates(subject)
+        ]
+
+    def _poll_hosts(self, waits: Mapping[str, HostRecoveryWaiter]) -> list[str]:
+        """Read the hosts that are due, and describe what they may still bring back in time."""
+        now = self.site.clock.monotonic()
+        self.drill.clock.mark_progress(2 * READ_S)
+        self.drill.hosts.read_apart(
+            {host: wait for host, wait in waits.items() if wait.is_due(now)}
+        )
+        return [text for wait in waits.values() if (text := wait.describe())]
+
+    def _poll_restarted(self) -> list[str]:
+        """Check the restarted services themselves, and return those that may still start in time.
+
+        A host's comparison normally covers them, but a guest may have no readable state.
+        """
+        site, starting = self.site, []
+        self._judge.stopped.clear()
+        for plan in self.drill.plans[1:]:
+            host = plan.target
+            for status in read_statuses(site, host, restore_steps(plan.undo)):
+                if (service := status.step.service) is None or status.state == "running":
+                    continue
+                error = read_failure_reason(site.runner, host, service.name, service.manager)
+                self._judge.stopped[host, service.key] = error
+                deadline = self._deadline(boot_budget_s(site.inventory, host))
+                if status.state == "starting" and site.clock.monotonic() < deadline:
+                    starting.append(service.label)
+        return starting
+
+    def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
+        """Fail for each local service or name that did not work during the cut."""
+        if cut := self.drill.plan.internet_cut:
+            yield from self._judge.judge(cut)

@@ -1,0 +1,135 @@
+"""The rules of ``internet-cut-off`` on a real kernel, with a mock internet in a namespace."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from blackstart import cut_off_internet
+from blackstart.drills.faults.internet.steps import CutGuestInternetStep, format_networks
+from blackstart.model.faults.internet_cut import ALWAYS_LOCAL
+from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
+from tests.programs import needs
+
+pytestmark = [pytest.mark.integration, pytest.mark.smoke, needs("ip", "nft")]
+PUBLIC, PUBLIC_6 = "203.0.113.80", "2001:db8:99::80"
+LOCAL = ("10.0.0.13", "192.168.7.1", "2001:db8:1::13")
+MAC = "bc:24:11:00:00:01"
+CLIENTS = {"container": ("docker0", 17), "guest": ("br-lan", 18), "neighbour": ("br-lan", 18)}
+SETUP = f"""\
+set -e
+nft 'add table inet own; add chain inet own out {{ type filter hook output priority 0; }}'
+ip address add 2001:db8:1::11/64 dev eno1 nodad
+ip route add default via 10.0.0.13
+ip route add default via 2001:db8:1::13
+far() {{ ip -n far "$@"; }}
+far link set lo up
+far address add 2001:db8:1::13/64 dev far0 nodad
+for address in {PUBLIC} {PUBLIC_6} 192.168.7.1; do far address add $address dev lo; done
+far route add default via 10.0.0.11
+"""
+ATTACH = """\
+set -e
+ip link show {bridge} >/dev/null 2>&1 ||
+    {{ ip link add {bridge} up type bridge; ip address add 172.{net}.0.1/24 dev {bridge}; }}
+ip netns add {name}
+ip link add to-{name} up master {bridge} type veth peer name eth0 address {mac} netns {name}
+ip -n {name} address add 172.{net}.0.{number}/24 dev eth0
+ip -n {name} link set eth0 up
+ip -n {name} route add default via 172.{net}.0.1
+"""
+SERVER = "[Socket]\nListenStream=80\nBindIPv6Only=both\nNetworkNamespacePath=/run/netns/far"
+
+
+class LoggedIn:
+    """Runs commands as if over ssh from the neighbour."""
+
+    def __init__(self, inner):
+        self.inner = inner
+        self.forget = inner.forget
+
+    def run(self, host, command, **options):
+        login = "export SSH_CONNECTION='10.0.0.13 40000 10.0.0.11 22'"
+        return self.inner.run(host, f"{login}; {command}", **options)
+
+
+def attach(host, name, bridge, net, number):
+    mac = MAC if name == "guest" else f"02:00:00:00:00:{number:02x}"
+    host.run(ATTACH.format(name=name, bridge=bridge, net=net, number=number, mac=mac))
+
+
+@pytest.fixture(scope="module")
+def host(tmp_path_factory):
+    with bench(tmp_path_factory.mktemp("internet"), "ip", "nft") as booted:
+        if not booted.holds(f"{NEIGHBOUR} && ip link add test type bridge && nft list tables"):
+            pytest.skip("this kernel has no veth, no bridge or no nftables")
+        # This setting belongs to the machine's own network namespace.
+        forward = ["sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"]
+        subprocess.run(["nsenter", f"--net={booted.machine.own_network}", *forward], check=True)
+        booted.run(SETUP)
+        for number, (name, (bridge, net)) in enumerate(CLIENTS.items(), start=2):
+            attach(booted, name, bridge, net, number)
+        booted.machine.unit("web.service", "[Service]", "ExecStart=/bin/sleep infinity")
+        booted.machine.unit("web.socket", SERVER)
+        booted.run("systemctl start web.socket")
+        yield replace(booted, site=replace(booted.site, runner=LoggedIn(booted.machine)))
+
+
+def reaches(host, address, client=""):
+    enter = f"nsenter --net=/run/netns/{client} " if client else ""
+    return host.holds(f"{enter}timeout 2 bash -c ': </dev/tcp/{address}/80'")
+
+
+def online_clients(host, *others):
+    return {client for client in ("", *CLIENTS, *others) if reaches(host, PUBLIC, client)}
+
+
+@pytest.mark.parametrize("end", [Bench.revert, Bench.abandon], ids=["harness", "dead-man"])
+def test_host_and_its_containers_lose_only_the_internet(host, end):
+    before, fault = host.run("nft list ruleset"), cut_off_internet("a1")
+    assert reaches(host, PUBLIC_6)
+
+    plan = host.inject(fault)
+
+    assert fault.prove_active(host.site, plan).holds
+    assert not reaches(host, PUBLIC_6)
+    assert all(reaches(host, address) for address in LOCAL)
+    assert reaches(host, LOCAL[1], "container")
+    assert online_clients(host) == {"guest", "neighbour"}
+    end(host, plan)
+    assert online_clients(host) == {"", *CLIENTS}
+    assert host.run("nft list ruleset") == before
+
+
+def test_cut_covers_established_connections_and_new_container_networks(host):
+    script = f"exec 3<>/dev/tcp/{PUBLIC}/80; until [ -e /run/send ]; do sleep 0.1; done; "
+    host.run(f"systemd-run --quiet --unit=sender bash -c '{script}echo x >&3; sleep 99'")
+    host.run(f"until ss -Htn dst {PUBLIC} | grep -q ESTAB; do sleep 0.1; done")
+    plan = host.inject(cut_off_internet("a1"))
+    assert f"{PUBLIC}:80 (" in plan.notices[0]
+
+    attach(host, "late", "br-0123456789ab", 19, 9)
+    host.run("touch /run/send; sleep 1")
+
+    assert reaches(host, LOCAL[0], "late")
+    assert not reaches(host, PUBLIC, "late")
+    unacknowledged = host.run(f"ss -Htn state established dst {PUBLIC}").split()[1]
+    assert unacknowledged == "2"
+    host.revert(plan)
+    host.run("systemctl stop sender")
+
+
+def test_guest_is_cut_off_on_the_bridge_without_its_neighbour(host):
+    ipv4, ipv6 = format_networks(ALWAYS_LOCAL)
+    step = CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, mac=MAC)
+    (undo,) = step.undo()
+
+    host.run(step.command())
+
+    assert online_clients(host) == {"", "container", "neighbour"}
+    assert reaches(host, LOCAL[0], "guest")
+    assert not host.holds(undo.proof())
+    host.run(f"{undo.command()}; {undo.proof()}")
+    assert reaches(host, PUBLIC, "guest")
