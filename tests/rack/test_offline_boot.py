@@ -9,23 +9,25 @@ import pytest
 
 from tests.support.rack.command import on
 from tests.support.rack.drills import DrillRoom
+from tests.support.rack.network_namespace import HANDLE
 
 pytestmark = pytest.mark.usefixtures("pristine_again")
 
 PUBLIC = "203.0.113.80"
 DOWNLOAD = f"curl -fsS -m 10 -o /dev/null http://{PUBLIC}/"
-WATCH = f"while :; do {DOWNLOAD} && echo up || echo down; sleep 3; done >/run/internet.log"
+WATCH = f"while :; do {DOWNLOAD} && echo up || echo down; sleep 5; done >/run/internet.log"
 DROP_IN = "/etc/systemd/system/app.service.d"
 
 
 @pytest.fixture(scope="module")
-def internet(inside, tmp_path_factory):
+def internet(up, tmp_path_factory):
     """Serve a public address on the rack's gateway, and watch it from a guest on the same node."""
-    subprocess.run(["ip", "address", "add", PUBLIC, "dev", "lo"], check=True)
-    command = [sys.executable, "-m", "http.server", "--bind", PUBLIC, "80"]
-    server = subprocess.Popen(
-        command, cwd=tmp_path_factory.mktemp("www"), stderr=subprocess.DEVNULL
-    )
+    # This process stays outside, so that the drill enters the rack and scales its timeouts.
+    enter = ["nsenter", f"--net={HANDLE}"]
+    subprocess.run([*enter, "ip", "address", "add", PUBLIC, "dev", "lo"], check=True)
+    command = [*enter, sys.executable, "-m", "http.server", "--bind", PUBLIC, "80"]
+    directory = tmp_path_factory.mktemp("www")
+    server = subprocess.Popen(command, cwd=directory, stderr=subprocess.DEVNULL)
     try:
         on("app1", f"{DOWNLOAD} --retry 5 --retry-connrefused")
         on("k3s2", f"systemd-run --quiet --unit=watch sh -c '{WATCH}'")
@@ -33,12 +35,14 @@ def internet(inside, tmp_path_factory):
     finally:
         server.kill()
         server.wait()
-        subprocess.run(["ip", "address", "delete", f"{PUBLIC}/32", "dev", "lo"], check=True)
+        subprocess.run([*enter, "ip", "address", "delete", f"{PUBLIC}/32", "dev", "lo"], check=True)
 
 
 def boot_offline(directory):
     scenario = "test_guest_boots_without_internet"
-    return DrillRoom(directory).run(scenario, "app1", file="test_offline.py")
+    return DrillRoom(directory).run(
+        scenario, "app1", {"services/app": "90s"}, file="test_offline.py"
+    )
 
 
 def require_only_the_guest_was_cut_off():

@@ -144,6 +144,7 @@ class StoredSite:
         back_s: Mapping[str, float] | None = None,
         extra: tuple[Judgement, ...] = (),
         begin: Mapping[str, Any] | None = None,
+        more_steps: tuple[tuple[str, Mapping[str, Any]], ...] = (),
     ) -> str:
         """Write a drill and return its id. ``back_s`` has the outages of the target's services."""
         self.count += 1
@@ -185,6 +186,7 @@ class StoredSite:
             ("fault.closed", {**named, "how": "reverted"}),
             (service_outages.STEP, {"hosts": [own.model_dump(mode="json") for own in timed]}),
             (host_comparison.STEP, {"hosts": tables}),
+            *more_steps,
             *(("judgement", judgement.model_dump(mode="json")) for judgement in judgements),
             ("drill.end", {"verdict": worst(judgement.verdict for judgement in judgements)}),
         ]

@@ -17,6 +17,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.summary import write_summary
+from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.survival import collect
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
 from blackstart.reports.survival.model import ServiceDrillResult, ServiceSurvivalTable
@@ -108,6 +109,26 @@ def test_lost_data_and_ports_fail_their_owners(site: StoredSite) -> None:
     found = outcomes(table_of(site), "cpu-load")
     assert {name for name in found if found[name] == "fail"} == {"ledger", "postgresql"}
     assert found["music"] == "stayed up"
+
+
+def test_service_that_needs_the_internet_fails_although_it_came_back(site: StoredSite) -> None:
+    losses = [
+        {"label": name, "verdict": verdict, "services": [("app", f"{name}.service")]}
+        for name, verdict in (("shop", "fail"), ("music", "pass"))
+    ]
+    path = "offline/hosts/app/units/shop.service"
+    failure = Judgement(
+        name="works-offline", target="app", verdict=Verdict.FAIL, reason="needs it", path=path
+    )
+    steps = (("offline.compared", {"compared": 5, "losses": losses}),)
+    site.drill("test_outage[app]", "internet-cut-off", "app", extra=(failure,), more_steps=steps)
+
+    results = outcomes(table_of(site), "internet-cut-off")
+    assert [results[name] for name in ("shop", "music", "ledger")] == [
+        *("fail", "tolerated", "stayed up")
+    ]
+    (finding,) = load_current_findings(site.drills, "home", INVENTORY).open_findings
+    assert (finding.subject, finding.results[0].harms) == ("shop.service", ("cold-start",))
 
 
 def test_oom_kill_of_a_container_is_not_filling_memory(site: StoredSite) -> None:

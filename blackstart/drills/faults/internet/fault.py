@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import filterfalse
 
 from blackstart.drills.faults.base import (
     INTERNET_CUT,
@@ -43,13 +44,15 @@ from blackstart.pace import paced
 EFFECT_S = paced(20.0)
 MAX_LISTED = 8
 NOT_COVERED = "the loss of a proxy on the LAN, or of the public names that a router resolves"
+UNUSED_ADDRESSES = ("203.0.113.1", "198.51.100.1", "2001:db8:ffff::1")
+"""Addresses that are reserved for documentation (RFC 5737, RFC 3849)."""
 TEST_HOST_RULES = (
     f"nft list chain inet {TABLE} outbound >/dev/null || exit; "
-    "for address in 203.0.113.1 198.51.100.1 2001:db8:ffff::1; do "
+    "for address in $(echo ADDRESSES | tr , ' '); do "
     'bash -c "echo >/dev/udp/$address/9" || ping -c 1 -W 1 $address; done >/dev/null 2>&1; '
     f"nft list chain inet {TABLE} outbound"
 )
-"""Sends packets for the rules to drop, to addresses that nobody has (RFC 5737, RFC 3849)."""
+"""Sends packets for the rules to drop, because an idle host may send none."""
 TEST_GUEST_RULES = f"nft list chain bridge {TABLE} from_guest"
 """The guest's replies to the drill's pings show that its packets pass through the rules."""
 
@@ -84,10 +87,9 @@ class InternetCutOffFault(HostFault):
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with the extent of the cut. Raises ``DriverError``."""
         step, cut, peers = self._survey(site)
+        plan = self.plan_changes(site, (step,))
         return replace(
-            self.plan_changes(site, (step,)).with_parameters(
-                {NOTICES: [*self._notices(cut, peers)]}
-            ),
+            plan.with_parameters({NOTICES: [*self._notices(cut, peers)]}),
             consent_required_from=tuple(dict.fromkeys((self.target, self.host(site)))),
             state_before={INTERNET_CUT: cut.model_dump(mode="json")},
         )
@@ -135,19 +137,13 @@ class InternetCutOffFault(HostFault):
 
     def _find_obstacle(self, site: SiteDrivers, node: HostNetwork, cut: InternetCut) -> str:
         """Return why a cut at the hypervisor would miss the guest, or affect other machines."""
-        guest, guest_id = (
-            site.inventory.guests[self.target],
-            guest_id_and_tool(site.inventory, self.target).id,
-        )
-        if any(
-            len(other.cards) > 1 and guest_id in other.ids
-            for other in running_guests(site, node.host)
-        ):
+        guest = site.inventory.guests[self.target]
+        guest_id = guest_id_and_tool(site.inventory, self.target).id
+        running = (other for other in running_guests(site, node.host) if guest_id in other.ids)
+        if any(len(other.cards) > 1 for other in running):
             return "it has several NICs, and may route for other machines"
         if any(route.get("gateway") == str(guest.address) for route in node.routes):
             return f"it is a router of {node.host}"
-        if not node.has_bridged(guest.mac):
-            return f"no Linux bridge there has seen its NIC {guest.mac}"
         return "" if cut.allows(str(guest.address)) else "its own network is not known"
 
     def _notices(self, cut: InternetCut, peers: Sequence[str]) -> Iterator[str]:
@@ -159,9 +155,13 @@ class InternetCutOffFault(HostFault):
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 20 s that the counters of the rules have seen the target's packets."""
-        host = self.host(site)
-        command = TEST_HOST_RULES if host == self.target else TEST_GUEST_RULES
-        effect = "dropped" if host == self.target else "filtered"
+        host, target = self.host(site), self.target
+        command, effect, need = TEST_GUEST_RULES, "filtered", "a NIC on a Linux bridge"
+        if host == target:
+            cut = plan.internet_cut or InternetCut()
+            addresses = ",".join(filterfalse(cut.allows, UNUSED_ADDRESSES))
+            command = TEST_HOST_RULES.replace("ADDRESSES", addresses)
+            effect, need = "dropped", "a default route"
 
         def check_counters() -> FaultConfirmation:
             result = site.runner.run(host, command, timeout_s=EFFECT_S)
@@ -169,13 +169,8 @@ class InternetCutOffFault(HostFault):
             if not counts:
                 return FaultConfirmation(False, f"{host}: the table {TABLE} does not exist")
             if not any(counts):
-                text = (
-                    f"{host}: no packet has reached the rules; has {self.target} a default route?"
-                )
-                return FaultConfirmation(False, text)
-            text = (
-                f"{self.target} has no internet: {host} has {effect} {sum(counts)} of its packets"
-            )
+                return FaultConfirmation(False, f"the rules saw no packet; {target} needs {need}")
+            text = f"{target} has no internet: {host} has {effect} {sum(counts)} of its packets"
             return FaultConfirmation(True, text)
 
         return poll_until_proven(site, check_counters, bound_s=EFFECT_S, host=host)
@@ -209,7 +204,6 @@ def _simulated_survey(host: SimulatedHostProtocol) -> str:
     machines = (host.inventory.nodes | host.inventory.guests).values()
     routes = [{"dst": str(machine.address), "dev": "eth0"} for machine in machines]
     lines = ['links [{"ifname": "eth0", "link_type": "ether"}]', f"routes {json.dumps(routes)}"]
-    lines += (f"fdb {guest.mac}" for guest in host.inventory.guests_of(host.name).values())
     return "\n".join([*lines, "login 198.51.100.73"])
 
 
@@ -226,6 +220,6 @@ ANSWERS: Answers = {
     SURVEY: _simulated_survey,
     ROUTE_TO.format(ANY): lambda _: '[{"dev": "eth0"}]',
     RESOLVE.format(ANY): lambda _: "",
-    TEST_HOST_RULES: _simulated_counters,
+    TEST_HOST_RULES.replace("ADDRESSES", ANY): _simulated_counters,
     TEST_GUEST_RULES: _simulated_counters,
 }

@@ -23,15 +23,15 @@ from blackstart.model.faults.undo import ENGINE_RUNS
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(60.0)
-SURVEY = ShellScriptFile(__file__)(
-    "survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES="|".join(sorted(NETWORK_TYPES))
-)
+_MOUNT_TYPES = "|".join(sorted(name for name in NETWORK_TYPES if "ceph" not in name))
+"""The source of a CephFS mount names no server; the guard ``redundancy`` knows Ceph's members."""
+SURVEY = ShellScriptFile(__file__)("survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES=_MOUNT_TYPES)
 ROUTE_TO = "ip -j route get {}"
 RESOLVE = "getent ahosts {}"
 _TUNNEL_KINDS = ("wireguard", "tun", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6", "gre", "sit", "ppp")
 _CONTAINER_LINK = re.compile(r"docker|br-[0-9a-f]{12}$|podman|cni|cali|lxc\w{12}|kube-bridge")
 _MOUNT = re.compile(r"/proc/(\d+)/mountinfo:(?:\S+ ){4}(\S+) .*? - \S+ (\S+) (\S*)")
-_SERVER = re.compile(r"(?://)?(?:[^@/]*@)?(?:\[(.+?)\]|([^:/]*))")
+_SERVER = re.compile(r"(?:\w*:?//)?(?:[^@/]*@)?(?:\[(.+?)\]|([^:/]*))")
 Json = Mapping[str, Any]
 
 
@@ -142,10 +142,6 @@ class HostNetwork:
     def is_container_link(self, interface: str) -> bool:
         """Return whether an interface leads to the host's containers."""
         return _is_of_engine(interface) or interface in self.bridges
-
-    def has_bridged(self, mac: str) -> bool:
-        """Return whether a Linux bridge has seen a MAC address on one of its ports."""
-        return any(line.startswith(mac) for line in self.lines["fdb"])
 
     def public_peers(self, cut: InternetCut) -> list[str]:
         """Describe the connections that the cut will interrupt."""

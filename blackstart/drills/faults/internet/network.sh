@@ -9,7 +9,6 @@ ip -j -d link show | label links
 ip -j -4 route show table all | label routes
 ip -j -6 route show table all | label routes
 echo "login ${SSH_CONNECTION%% *}"
-bridge fdb show 2>/dev/null | grep ' master ' | grep -v permanent | label fdb
 for interface in $(wg show interfaces 2>/dev/null); do
     wg show "$interface" endpoints | label "wireguard $interface"
 done

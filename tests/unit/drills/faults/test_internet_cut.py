@@ -8,6 +8,7 @@ import pytest
 from blackstart import cut_off_internet
 from blackstart.drills.faults.internet.network import SURVEY
 from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.faults.running_guests import RunningGuest
 from blackstart.drills.safety.guards.internet import refuse_remote_members
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Rejected
@@ -25,7 +26,6 @@ ROUTES = [
     {"dst": "0.0.0.0/1", "dev": "wg0"},
 ]
 INTERFACES = {"100.64.0.7": "tailscale0", "10.9.0.7": "wg0", "172.17.0.2": "docker0"}
-GUEST_MAC = "bc:24:11:00:00:01"
 
 
 class SurveyedRunner:
@@ -152,6 +152,7 @@ def test_cluster_that_spans_the_internet_is_refused(survey, monkeypatch, host, a
         ("fuse.rclone drive: rw", "/mnt/my data/upload", True),
         ("fuse.rclone drive: rw", "/var/log/rclone.log", False),
         ("nfs4 nas:/data rw,addr=10.0.0.13", "/mnt/my data/db", False),
+        ("fuse.davfs2 https://10.0.0.13/dav rw", "/mnt/my data/db", False),
         ("fuse.sshfs ops@10.0.0.13:/data rw", "/mnt/my data/db", False),
     ],
 )
@@ -165,8 +166,7 @@ def test_writer_on_a_remote_mount_is_refused(survey, mount, file, is_refused):
 @pytest.mark.parametrize(
     ("lines", "routes", "problem"),
     [
-        ((), (), "no Linux bridge"),
-        ((f"fdb {GUEST_MAC}",), ({"dst": "default", "gateway": "10.0.0.101"},), "a router of a1"),
+        ((), ({"dst": "default", "gateway": "10.0.0.101"},), "a router of a1"),
         (("missing nft",), (), "install the package nftables"),
     ],
 )
@@ -175,9 +175,18 @@ def test_guest_that_cannot_be_cut_off_alone_is_rejected(survey, lines, routes, p
         survey(*lines, routes=routes, fault=cut_off_internet("box", at_hypervisor=True))
 
 
+def test_guest_with_several_nics_is_rejected_at_its_node(survey, monkeypatch):
+    guest = RunningGuest("qm", (101,), "box", ("bc:24:11:00:00:01", "bc:24:11:00:00:99"))
+    monkeypatch.setattr(
+        "blackstart.drills.faults.internet.fault.running_guests", lambda *_: [guest]
+    )
+    with pytest.raises(Rejected, match="several NICs"):
+        survey(fault=cut_off_internet("box", at_hypervisor=True))
+
+
 def test_guest_that_carries_the_login_to_its_node_is_refused(survey):
     fault = cut_off_internet("box", at_hypervisor=True)
-    request = survey(f"fdb {GUEST_MAC}", login="10.0.0.101", fault=fault)
+    request = survey(login="10.0.0.101", fault=fault)
     assert "logs in to a1 through box" in refusals(request)["own-path"]
 
 

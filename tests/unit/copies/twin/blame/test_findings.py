@@ -77,3 +77,10 @@ def test_finding_suggests_a_two_twin_drill_only_if_the_remote_dependency_is_in_t
 ):
     (finding,) = (it for it in findings(trial_of(twin, unit), command) if it.check == COMPLETE)
     assert ("drill --twin --twin-of nas --twin-of broker" in finding.fix) == has_fix
+
+
+@pytest.mark.parametrize(("unit", "names_drill"), [(BACKUP, True), (MQTT, False)])
+def test_finding_names_the_offline_drill_only_for_a_public_peer(twin, unit, names_drill):
+    results = findings(trial_of(twin, unit), "blackstart verify root@nas --twin")
+    (finding,) = (result for result in results if result.check == COMPLETE)
+    assert ("test_restart_without_internet" in finding.fix) is names_drill
