@@ -11,6 +11,7 @@ from blackstart.drills.faults.base import PLAN
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Tolerance
+from blackstart.model.site.tolerances import RULES
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.command_line import run
 from tests.support.drills.fault_families import CASES, shared_site
@@ -58,6 +59,7 @@ def test_subject_fails_only_while_its_own_host_is_cut_off(tmp_path, fault, subje
 def test_tolerated_service_may_need_the_internet(tmp_path, year, verdict):
     entry = Tolerance(path="offline/service/web", reason="it can wait", until=date(year, 1, 1))
     site = shared_site().model_copy(update={"tolerate": (entry,)})
+    assert not [problem for rule in RULES for problem in rule(site.model_dump(mode="json"))]
     harness = harness_for(tmp_path, site, needs_internet={"service/web"})
     assert harness.run(cut_off_internet("box")) == verdict
 

@@ -8,8 +8,6 @@ from blackstart.model.values.observed import Record
 INVARIANT = "works-offline"
 STEP = "offline.compared"
 """The journal entry that holds an ``OfflineResult``."""
-PATH_PREFIX = "offline/"
-"""The start of a path in ``tolerate:`` that applies only during the cut."""
 
 
 class OfflineLoss(Record):

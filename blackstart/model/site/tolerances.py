@@ -18,6 +18,12 @@ from blackstart.model.site.document import (
 )
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 
+OFFLINE_PREFIX = "offline/"
+"""The start of a path that applies only while a host has no internet."""
+
+_OFFLINE_SECTIONS = ("hosts", "node", "guest", "dns", "dhcp", "maas", "service", "mount")
+"""What can follow that prefix: the state of hosts, or a kind of probed subject."""
+
 _NOT_COMPARED = {"taken_at", "leases", "ipv6_records"}
 
 _NAMED_IN: Mapping[str, tuple[str, ...]] = {
@@ -29,6 +35,9 @@ _NAMED_IN: Mapping[str, tuple[str, ...]] = {
     "compose": ("compose",),
     "certificates": ("certificates",),
     "mounts": ("mounts",),
+    "service": ("services",),
+    "dns": ("dns", "servers"),
+    "mount": ("mounts",),
 }
 """The sections of facts that are keyed by name, and where the inventory declares those names."""
 
@@ -57,8 +66,12 @@ def _check_tolerated_paths(document: Document) -> Iterator[InventoryProblem]:
         if path is None:
             continue
         at: Path = ("tolerate", index, "path")
-        part, _, below = path.partition("/")
-        if part not in sections:
+        part, _, below = path.removeprefix(OFFLINE_PREFIX).partition("/")
+        if path.startswith(OFFLINE_PREFIX) and part not in _OFFLINE_SECTIONS:
+            what = f"the tolerated path '{path}' names nothing that is checked without the internet"
+            remedy = f"continue {OFFLINE_PREFIX} with one of {', '.join(_OFFLINE_SECTIONS)}"
+            yield InventoryProblem(at, what, remedy)
+        elif not path.startswith(OFFLINE_PREFIX) and part not in sections:
             what = f"the tolerated path '{path}' does not begin with a known section"
             remedy = f"begin with one of {', '.join(sections)}, as in hosts/*/failed_units"
             yield InventoryProblem(at, what, remedy)

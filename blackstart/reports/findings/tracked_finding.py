@@ -34,6 +34,7 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.tolerances import OFFLINE_PREFIX
 from blackstart.model.values.ages import format_age
 from blackstart.model.values.observed import Record
 from blackstart.observe.suites.judge import NAME as SUITE
@@ -179,7 +180,7 @@ class TrackedFinding(RecordWithFix):
     @property
     def subject(self) -> str:
         """The name of what failed, such as ``nginx.service`` or ``ports/80/tcp``."""
-        path = self.item.removeprefix(offline.PATH_PREFIX)
+        path = self.item.removeprefix(OFFLINE_PREFIX)
         return path.split("/", 2)[-1].removeprefix("units/") or self.target
 
     @property

@@ -14,15 +14,10 @@ from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.host_comparison import service_path
-from blackstart.model.results.offline import (
-    INVARIANT,
-    PATH_PREFIX,
-    STEP,
-    OfflineLoss,
-    OfflineResult,
-)
+from blackstart.model.results.offline import INVARIANT, STEP, OfflineLoss, OfflineResult
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
+from blackstart.model.site.tolerances import OFFLINE_PREFIX
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
@@ -58,7 +53,7 @@ class OfflineJudge(DrillComponent):
     def tolerances(self) -> list[Tolerance]:
         """The inventory's entries, including those that apply only during a cut."""
         return [
-            entry.model_copy(update={"path": entry.path.removeprefix(PATH_PREFIX)})
+            entry.model_copy(update={"path": entry.path.removeprefix(OFFLINE_PREFIX)})
             for entry in self.site.inventory.tolerate
         ]
 
@@ -106,7 +101,8 @@ class OfflineJudge(DrillComponent):
         for loss in result.losses:
             problem = loss.problem
             services = _services(host, (problem, *loss.consequences))
-            label = display_name(services[0][1]) if services else host
+            origin = _services(host, (problem,))
+            label = display_name(origin[0][1]) if origin else host
             if self.is_cut_short and not (problem.looping or problem.after == "failed"):
                 yield self._ended_early(host, label, loss.reason)
                 continue
@@ -139,13 +135,13 @@ class OfflineJudge(DrillComponent):
         self, host: str, label: str, paths: Sequence[str], reason: str, services: Services
     ) -> Judgement:
         self._record(label, Verdict.FAIL, services)
-        entries = ", ".join(f"'{PATH_PREFIX}{path}'" for path in paths)
+        entries = ", ".join(f"'{OFFLINE_PREFIX}{path}'" for path in paths)
         return Judgement(
             name=INVARIANT,
             target=host,
             verdict=Verdict.FAIL,
             reason=f"{label} needs the internet: {reason}",
-            path=PATH_PREFIX + paths[0],
+            path=OFFLINE_PREFIX + paths[0],
         ).with_fix(Fix.advice(f"remove that dependency, or add to `tolerate:` {entries}"))
 
     def _ended_early(self, host: str, label: str, reason: str) -> Judgement:
