@@ -158,7 +158,7 @@ class Story:
         self._say(f"$ wait {seconds}")
         before = set(self.world.deadmen)
         self.world.clock.pass_without_harness(float(seconds))
-        for name in before - set(self.world.deadmen):
+        for name in sorted(before - set(self.world.deadmen)):
             self._say(f"dead-man {name} has undone its fault and is gone")
 
     def _recover(self) -> None:

@@ -26,6 +26,8 @@ from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 
 EXPECTED = "expected offline"
 """The kind of the warning that replaces an expected loss."""
+EXPECTED_REQUEST = "request expected offline"
+"""The kind of the warning that names the public upstreams of a failed request."""
 _PROCESSES = ("units", "user_units", "containers", "podman")
 _SERVED = ("ports", "answers", "shares", "sockets", "daemons")
 _COMPARED = (*_PROCESSES, *_SERVED, "clients", "mounts", "guests", "workloads")
@@ -39,6 +41,11 @@ def excuse_expected_losses(comparison: HostStateChangesBuilder) -> None:
     _attribute_removed_containers(comparison, scope)
     problems = [*comparison.lost, *comparison.pending]
     expected = {problem.key for problem in problems if _is_public(problem, comparison, scope)}
+    for problem in problems:
+        if problem.key in expected and (servers := _proxy_targets(problem, before)):
+            text = f"requests to {join_first_names(sorted(servers))}"
+            update = {"kind": EXPECTED_REQUEST, "text": text, "fix": ""}
+            comparison.warnings.append(problem.model_copy(update=update))
     for cause in group_by_cause([item for item in problems if item.key not in expected], before):
         group = (cause.problem, *cause.consequences)
         if _is_outbound_work(group, before, scope):
@@ -84,9 +91,18 @@ def _is_public(
     if question.protocol == "dns":
         is_forwarded = bool(question.upstreams) and not _is_local(question.name, before, scope)
         return is_forwarded or question.name == "." or is_stock_name(question.name)
-    servers = upstream_servers(problem, before)
-    is_of_upstream = bool(servers) and problem.kind in (BAD_GATEWAY, SERVER_ERROR)
-    return is_of_upstream and not any(_is_local(server, before, scope) for server in servers)
+    servers = _proxy_targets(problem, before)
+    return bool(servers) and not any(_is_local(server, before, scope) for server in servers)
+
+
+def _proxy_targets(problem: StateRegression, before: HostState) -> set[str]:
+    """Return the upstreams that may have caused a server error.
+
+    Directives such as ``auth_request /sso`` are listed among the upstreams, but name no server.
+    """
+    if problem.kind not in (BAD_GATEWAY, SERVER_ERROR):
+        return set()
+    return {server for server in upstream_servers(problem, before) if " " not in server}
 
 
 def _is_local(server: str, state: HostState, scope: OfflineScope) -> bool:

@@ -89,7 +89,9 @@ def test_only_the_node_with_the_last_healthy_replica_is_refused(situation, node,
 
 def test_drill_guard_refuses_the_last_healthy_replica():
     def judge(node):
-        plan = SimpleNamespace(fault=REBOOT, target=node, parameters={}, stopped_services=())
+        plan = SimpleNamespace(
+            fault=REBOOT, target=node, parameters={}, stopped_services=(), internet_cut=None
+        )
         request = SimpleNamespace(
             plan=plan, views={}, clusters=[site("rebuilding")], expected_down={node}
         )

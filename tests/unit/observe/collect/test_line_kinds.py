@@ -26,6 +26,7 @@ SCRIPTS = [it for it in PACKAGE.rglob("*.sh") if "rack" not in it.relative_to(PA
 _DPKG_STATES = "config-files not-installed triggers-awaited triggers-pending"
 
 FROM_PROGRAMS = {
+    "drills/faults/internet/network.py": {"the drivers of Docker": "bridge ipvlan macvlan"},
     "observe/clusters/script.py": {"the lines that replace a kind's output": "no requests"},
     "observe/clusters/kinds/etcd.py": {"the function show": "members-status"},
     "observe/clusters/kinds/floating_address.py": {

@@ -15,7 +15,7 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.offline import EXPECTED
+from blackstart.observe.hoststate.offline import EXPECTED, EXPECTED_REQUEST
 from tests.support.states import hypervisor_states
 from tests.support.states.behaviour_states import APP, connected, host, service
 from tests.support.states.dns_clients import MIRROR, NAS, client, with_clients
@@ -84,6 +84,7 @@ def exchange(protocol, reply, **fields):
         (("api.example.org",), 502, False),
         (("203.0.113.9:443",), 504, False),
         (("$api",), 502, False),
+        (("auth_request /sso",), 500, True),
         (("api.example.org",), 404, True),
         (("127.0.0.1:3000",), 502, True),
         (("192.0.2.20:3000",), 502, True),
@@ -96,7 +97,11 @@ def test_failed_request_counts_unless_its_upstream_is_public(upstreams, status, 
         exchange("http", {"status": code, "final": code}, path="/", upstreams=upstreams)
         for code in (200, status)
     )
-    assert bool(offline(before, after).losses) is counts
+    result = offline(before, after)
+
+    assert bool(result.losses) is counts
+    excused = [warning.text for warning in result.warnings if warning.kind == EXPECTED_REQUEST]
+    assert excused == ([] if counts else [f"requests to {upstreams[0].partition(':')[0]}"])
 
 
 @pytest.mark.parametrize(

@@ -23,7 +23,7 @@ from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.offline import EXPECTED
+from blackstart.observe.hoststate.offline import EXPECTED, EXPECTED_REQUEST
 
 Services = tuple[tuple[str, str], ...]
 
@@ -75,6 +75,8 @@ class OfflineJudge(DrillComponent):
             compared += sum(result.changes.compared.get(kind, 0) for kind in ("unit", "container"))
             outbound = [warning for warning in result.warnings if warning.kind == EXPECTED]
             expected += (f"{display_name(name)} on {on}" for on, name in _services(host, outbound))
+            requests = (item.text for item in result.warnings if item.kind == EXPECTED_REQUEST)
+            expected += (f"{text} from {host}" for text in dict.fromkeys(requests))
             if result.losses or result.tolerated or outbound:
                 reported.add(host)
         for (host, key), error in self.stopped.items():
