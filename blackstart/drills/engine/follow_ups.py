@@ -217,7 +217,7 @@ class FollowUpFaultInjector:
 
         A failure does not stop the others. If interrupted, a second call continues with the rest.
         """
-        if self.is_offline:  # it is no repair to start what has failed without the internet
+        if self.is_offline:  # a service that failed during the cut is expected to need a start
             rollback = replace(rollback, repairs=[])
         while self._begun:
             fault, plan = self._begun[-1]

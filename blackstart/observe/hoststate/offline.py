@@ -120,7 +120,7 @@ def _is_local(server: str, state: HostState, scope: OfflineScope) -> bool:
 def _lost_local_names(
     problem: StateRegression, comparison: HostStateChangesBuilder, cut: InternetCut
 ) -> Iterator[str]:
-    """Yield the names that led a client to the site, and no longer resolve."""
+    """Yield the local names that a client cannot resolve during the cut."""
     old, new = comparison.before.clients.value, comparison.after.clients.value
     key = problem.owner or HOST
     for name, lookup in old.clients[key].lookups.items() if old and new else ():
