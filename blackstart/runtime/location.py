@@ -15,6 +15,8 @@ from blackstart.runtime.signals import run_forwarding_signals
 
 _RESTART_VARIABLES = ("BLACKSTART_ENTERED", "BLACKSTART_ENVIRONMENT_FILE")
 """The rack sets these when it restarts a command in its network, or through sudo."""
+SHARED_KERNEL_NETWORK = Path("/run/blackstart-rack/shared-kernel")
+"""A link to the rack's network namespace, which exists while its hypervisor is a container."""
 
 
 class SiteAccessLocation:
@@ -74,6 +76,11 @@ class SiteAccessLocation:
 
 
 HERE = SiteAccessLocation()
+
+
+def hosts_share_this_kernel() -> bool:
+    """Return whether the only hosts that this process can reach are containers of the rack."""
+    return SHARED_KERNEL_NETWORK.exists() and SHARED_KERNEL_NETWORK.samefile("/proc/self/ns/net")
 
 
 def is_restarted() -> bool:

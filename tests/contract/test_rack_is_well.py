@@ -52,7 +52,8 @@ def rack(site: SiteNode, api: Api, tmp_path: Path) -> SiteNode:
         if path.is_file():
             site.put(str(path.relative_to(seeded / datacenter.CONFIG)), path.read_text())
     local, nas = tmp_path / "local", tmp_path / "nas"
-    text = datacenter.STORAGE.replace("/srv/local", str(local)).replace("/mnt/nas", str(nas))
+    text = datacenter.LOCAL_STORAGE + datacenter.NAS_STORAGE
+    text = text.replace("/srv/local", str(local)).replace("/mnt/nas", str(nas))
     site.put("storage.cfg", text)
     places = (local, nas / "backups", nas / "vms")
     for place in places:

@@ -61,6 +61,8 @@ class FaultKind:
         stops_units: It stops units of its own choice, so its consent takes ``exclude_units:``.
         needs_login: A node with ``ssh: none`` cannot be its target.
         needs_internet: It has no effect on twins, which have no internet.
+        may_share_kernel: It affects only the target's own processes and network, so it may run on
+            the rack's container, which shares the user's kernel.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
         interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
         parameters: What ``--set`` can override, and what a consent can limit.
@@ -85,6 +87,7 @@ class FaultKind:
     stops_units: bool = field(default=False, kw_only=True)
     needs_login: bool = field(default=True, kw_only=True)
     needs_internet: bool = field(default=False, kw_only=True)
+    may_share_kernel: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -101,6 +104,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         boots_before_block=True,
         fencing="orderly",
         needs_login=False,
+        may_share_kernel=True,
         reverted_by="blackstart.drills.faults.reboot:reboot",
     ),
     "power-cut": FaultKind(
@@ -195,10 +199,11 @@ SHIPPED: Mapping[str, FaultKind] = {
             "blackstart.drills.faults.service_pod:StopPodContainerStep",
             "blackstart.drills.faults.service_pod:AwaitPodContainerStep",
         ),
+        may_share_kernel=True,
         parameters=(UNITS,),
     ),
     "service-stop": FaultKind(
-        _HOST, module="blackstart.drills.faults.unit_hold", parameters=(DURATION, UNITS)
+        _HOST, module="blackstart.drills.faults.unit_hold", may_share_kernel=True, parameters=(DURATION, UNITS)
     ),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never", parameters=(DURATION,)),
     "containers-lost": FaultKind(
@@ -209,6 +214,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         stops_guest=True,
         boots_before_block=True,
         fencing="never",
+        may_share_kernel=True,
         reverted_by="blackstart.drills.faults.guest_reboot:reboot_guest",
     ),
     "lease-renewal": FaultKind(
@@ -216,6 +222,7 @@ SHIPPED: Mapping[str, FaultKind] = {
         steps=("blackstart.drills.faults.address_restore:RestoreAddressStep",),
         needs="ssh",
         fencing="never",
+        may_share_kernel=True,
         reverted_by="blackstart.drills.faults.lease_renewal:renew_lease",
     ),
     # With memory pressure it also fills a node's memory.
@@ -237,6 +244,7 @@ SHIPPED: Mapping[str, FaultKind] = {
             "blackstart.drills.faults.daemon_steps:KillDaemonStep",
             "blackstart.drills.faults.daemon_steps:StartDaemonStep",
         ),
+        may_share_kernel=True,
         may_lose_data=True,
         parameters=(UNITS,),
     ),

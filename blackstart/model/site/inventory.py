@@ -638,7 +638,7 @@ class Inventory(InventorySection):
 
     site: Hostname
     """The name of the site. A drill changes nothing unless you pass this name to ``--arm``."""
-    rack: Literal["pve", "libvirt", "demo"] | None = None
+    rack: Literal["pve", "libvirt", "demo", "quick"] | None = None
     """Marks the inventory of the built-in practice rack. Leave it out for your own site."""
     domain: Domain
     """The DNS domain of the machines, such as ``home.arpa``."""

@@ -6,6 +6,8 @@ from enum import StrEnum
 
 TWIN_LIMITS = "A twin drill shows the software and the start order, not the hardware or the timing."
 """The statement that accompanies the result of a twin drill."""
+CONTAINER = "container"
+"""The entry of a drill's environment that states the limits of a hypervisor in a container."""
 
 
 class SiteKind(StrEnum):

@@ -12,7 +12,7 @@ from typing import ParamSpec, TypeVar
 import click
 
 from blackstart.practice.rack import client, enter, host, lifecycle, record, ssh, status
-from blackstart.practice.rack.demo.drills import DEFECTS, DRILLS
+from blackstart.practice.rack.demo.drills import DEFECTS, DRILLS, QUICK_DRILLS
 from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.topology import MAIN, TOPOLOGIES
@@ -74,6 +74,11 @@ def build(topology: str) -> None:
 
 @rack.command()
 @click.option(
+    "--quick",
+    is_flag=True,
+    help="Only restart MAAS and reboot the hypervisor, which runs as a container.",
+)
+@click.option(
     "--defect",
     type=click.Choice(list(DEFECTS)),
     help="Plant this defect, and run only the drill that detects it.",
@@ -86,8 +91,8 @@ def build(topology: str) -> None:
 )
 @click.option("--keep", is_flag=True, help="Leave the cluster running afterwards.")
 @_reporting_rack_errors
-def demo(defect: str | None, only: tuple[str, ...], keep: bool) -> None:
-    """Run four real drills on two small virtual machines.
+def demo(quick: bool, defect: str | None, only: tuple[str, ...], keep: bool) -> None:
+    """Run four real drills on two small virtual machines, or two on a container.
 
     The drills fill a hypervisor's memory, restart MAAS, stop the NAS and reboot the hypervisor. The
     first run builds the machines, which needs root and Debian's packages.
@@ -99,7 +104,13 @@ def demo(defect: str | None, only: tuple[str, ...], keep: bool) -> None:
 
     if defect and only:
         raise click.UsageError("--defect selects its own drill; leave out --only")
-    sys.exit(tour.run(DEFECTS[defect] if defect else None, keep=keep, only=only))
+    drills = QUICK_DRILLS if quick else DRILLS
+    if unavailable := [name for name in only if name not in drills]:
+        raise click.UsageError(f"--only {unavailable[0]} needs virtual machines; leave out --quick")
+    if defect and DEFECTS[defect].drill not in drills.values():
+        raise click.UsageError(f"--defect {defect} needs virtual machines; leave out --quick")
+    tests = [test for name, test in drills.items() if name in only or not only]
+    sys.exit(tour.run(tests, DEFECTS[defect] if defect else None, quick=quick, keep=keep))
 
 
 @rack.command()

@@ -162,7 +162,9 @@ async def serve(settings: RackSupervisorSettings) -> None:
     for sign in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(sign, ended.set)
     of_ups = await _plug_in_ups(controller, topology, home)
-    runners = await redfish.serve(topology, controller.machines, home.secrets_directory, of_ups)
+    runners: list[web.AppRunner] = []
+    if not topology.is_container:
+        runners = await redfish.serve(topology, controller.machines, home.secrets_directory, of_ups)
     ends: list[ipmi.End] = []
     try:
         await controller.start(load=settings.load)
@@ -172,7 +174,8 @@ async def serve(settings: RackSupervisorSettings) -> None:
         CONTROLLER_SOCKET.unlink(missing_ok=True)
         await web.UnixSite(commands, str(CONTROLLER_SOCKET)).start()
         CONTROLLER_SOCKET.chmod(0o600)
-        ends = await ipmi.start_emulators(topology, home, image.ipmi)
+        if not topology.is_container:
+            ends = await ipmi.start_emulators(topology, home, image.ipmi)
         log.info("serving %s: %s", topology.name, asdict(settings))
         await ended.wait()
     finally:
@@ -194,7 +197,7 @@ def main() -> None:
     try:
         asyncio.run(serve(settings))
     except RackMachineError as error:
-        log.error("%s", error)
+        sys.stderr.write(f"{error.problem}\n")  # 'rack up' shows the last line
         sys.exit(error.exit_code)
 
 

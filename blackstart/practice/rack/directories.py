@@ -30,7 +30,7 @@ class RackMachineFiles:
 
     @property
     def data_image(self) -> Path:
-        """The initial content of the data disk (raw ext4, never written)."""
+        """The initial content of the data disk (raw ext4). Only a container writes to it."""
         return self.directory / "data.raw"
 
     @property

@@ -69,6 +69,10 @@ def _create_machine_disks(
         tree = Path(temporary)
         seed.compose(topology, machine, home.secrets_directory, tree)
         pack_tar_archive(tree / "root", files.seed_archive)
+        content = tree / "data"
+        if machine.is_container:  # its one disk also holds the changes to its root file system
+            shutil.rmtree(tree / "root")
+            content = tree
         run(
             [
                 "mkfs.ext4",
@@ -85,12 +89,14 @@ def _create_machine_disks(
                 "-J",
                 "size=16",
                 "-d",
-                tree / "data",
+                content,
                 files.data_image,
                 f"{machine.data_disk_gib}G",
             ],
             timeout=DISK_TIMEOUT_S,
         )
+    if machine.is_container:
+        return
     for disk, backing in ((files.root_disk, base.disk), (files.data_disk, files.data_image)):
         run(
             ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", backing, disk],

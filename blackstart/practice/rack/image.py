@@ -18,6 +18,7 @@ import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
@@ -172,66 +173,63 @@ def is_built(cache: Path, more: Sequence[str] = ()) -> bool:
     return (cache / "images" / content_hash(more)).exists()
 
 
-def ensure(cache: Path, say: Say, more: Sequence[str] = ()) -> RackImage:
+def ensure(
+    cache: Path, say: Say, more: Sequence[str] = (), *, with_emulator: bool = True
+) -> RackImage:
     """Return the image for the current recipe, building it if it is not cached.
 
-    ``more`` has the packages that only this topology needs. Raises `RackError` with the log's path
-    if the build fails.
+    ``more`` has the packages that only this topology needs. A container needs no emulator, which a
+    later call can add. Raises `RackError` with the log's path if the build fails.
     """
     images = cache / "images"
     image = RackImage(images / content_hash(more))
-    if image.directory.exists():
+    emulator = image.qemu.parent
+    if (emulator if with_emulator else image.directory).exists():
         return image
-    with exclusive(images):
+    # Unlike an executor, this pool does not wait for its thread after Ctrl-C.
+    with exclusive(images), ThreadPool(1) as pool:
         for leftover in images.glob("*.partial"):
             discard(leftover)
+        unpacked, unpacking = images / "emulator.partial", None
+        if with_emulator and not emulator.exists():
+            extract = partial(_extract, images / "emulator.log")
+            unpacking = pool.apply_async(unpack, (unpacked, extract))
         if not image.directory.exists():
-            partial = images / f"{image.directory.name}.partial"
-            partial.mkdir()
-            _build(RackImage(partial), images / "build.log", say, more)
-            partial.rename(image.directory)
+            unfinished = images / f"{image.directory.name}.partial"
+            unfinished.mkdir()
+            _build(RackImage(unfinished), images / "build.log", say, more)
+            unfinished.rename(image.directory)
+        if unpacking is not None:
+            say("unpacking QEMU")
+            unpacking.get()
+            unpacked.rename(emulator)
     return image
 
 
-def discard(partial: Path) -> None:
+def discard(unfinished: Path) -> None:
     """Delete an interrupted build, but refuse while anything is mounted inside it."""
     mounts = Path("/proc/self/mountinfo").read_text("utf-8")
-    if f" {partial}/" in mounts:
+    if f" {unfinished}/" in mounts:
         raise RackError(
-            f"an interrupted image build left mounts below {partial}",
-            f"findmnt | grep {partial}, umount what it shows, then run this again",
+            f"an interrupted image build left mounts below {unfinished}",
+            f"findmnt | grep {unfinished}, umount what it shows, then run this again",
         )
-    shutil.rmtree(partial)
+    shutil.rmtree(unfinished)
 
 
 def _build(image: RackImage, log: Path, say: Say, more: Sequence[str]) -> None:
     root = image.directory / "root"
     environment = {"INITRD": "No", "SOURCE_DATE_EPOCH": EPOCH, "E2FSPROGS_FAKE_TIME": EPOCH}
-
-    def extract(directory: Path, packages: str) -> None:
-        words = _extract_command(directory, packages)
-        stream(
-            words,
-            timeout=BUILD_TIMEOUT_S,
-            log=log.with_name("emulator.log"),
-            line=_ignore_line,
-            isolated=True,
-        )
-
-    # Unlike an executor, this pool does not wait for its thread after Ctrl-C.
-    with ThreadPool(1) as beside:
-        unpacking = beside.apply_async(unpack, (image.qemu.parent, extract))
-        program, *words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
-        prepare = f'--essential-hook=sh {shlex.quote(str(RECIPE / "prepare.sh"))} "$1"'
-        stream(
-            [program, prepare, *words],
-            timeout=BUILD_TIMEOUT_S,
-            log=log,
-            line=step_reporter(say),
-            env=environment,
-            isolated=True,
-        )
-        unpacking.get()
+    program, *words = mmdebstrap_command(root, [*packages(), *more], RECIPE / "customize.sh")
+    prepare = f'--essential-hook=sh {shlex.quote(str(RECIPE / "prepare.sh"))} "$1"'
+    stream(
+        [program, prepare, *words],
+        timeout=BUILD_TIMEOUT_S,
+        log=log,
+        line=step_reporter(say),
+        env=environment,
+        isolated=True,
+    )
     say("making the file system")
     shutil.copyfile(next((root / "boot").glob("vmlinuz-*")), image.kernel)
     shutil.copyfile(next((root / "boot").glob("initrd.img-*")), image.initramfs)
@@ -263,6 +261,11 @@ def _build(image: RackImage, log: Path, say: Say, more: Sequence[str]) -> None:
     )
     shutil.rmtree(root)
     (image.directory / "build").write_text(str(uuid.uuid4()), "utf-8")
+
+
+def _extract(log: Path, directory: Path, packages: str) -> None:
+    words = _extract_command(directory, packages)
+    stream(words, timeout=BUILD_TIMEOUT_S, log=log, line=_ignore_line, isolated=True)
 
 
 def _ignore_line(_line: str) -> None:

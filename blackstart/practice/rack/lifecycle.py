@@ -17,6 +17,7 @@ from pathlib import Path
 from blackstart.pace import VARIABLE
 from blackstart.practice.rack import (
     client,
+    container,
     disks,
     host,
     image,
@@ -143,7 +144,7 @@ def build(topology: RackTopology, phases: PhaseProgressDisplay) -> image.RackIma
     """Return the disk image for the machines, building it if it is not cached."""
     host.make_directory_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
-        return image.ensure(cache(), say, topology.packages)
+        return image.ensure(cache(), say, topology.packages, with_emulator=not topology.is_container)
 
 
 def up(
@@ -183,8 +184,11 @@ def _start_machines(
     """Boot the machines or load their saved state, and return a message that says which."""
     base = build(topology, phases)
     with phases.phase("virtualisation", "Measuring how fast this computer runs machines"):
-        accelerated = kvm.works(base, cache())
-        slowness = speed.slowness(base, cache(), accelerated=accelerated)
+        if topology.is_container:
+            accelerated, slowness = False, speed.container_slowness()
+        else:
+            accelerated = kvm.works(base, cache())
+            slowness = speed.slowness(base, cache(), accelerated=accelerated)
     if words := speed.slowness_notice(slowness):
         phases.print_message(words)
     load = not fresh and _saved_build(home) == base.build
@@ -192,7 +196,7 @@ def _start_machines(
         with phases.phase("disks", "Creating the disks") as say:
             _delete_stale_caches(home, topology)
             disks.create_rack_files(home, topology.with_scaled_leases(slowness), base, say)
-            if not (accelerated or speed.has_cpus_for(topology)):
+            if not (accelerated or topology.is_container or speed.has_cpus_for(topology)):
                 home.single_cpu_marker.touch()
             give_to_caller(home.directory)
     entry = RunningRackRecord(
@@ -218,7 +222,8 @@ def _start_machines(
 
 
 def _describe_size(topology: RackTopology) -> str:
-    return f"{len(topology.machines)} machines with {len(topology.guests)} guests"
+    machines = "a container" if topology.is_container else f"{len(topology.machines)} machines"
+    return f"{machines} with {len(topology.guests)} guests"
 
 
 def _saved_build(home: RackDirectory) -> str | None:
@@ -293,7 +298,7 @@ def _wait_until_ready(
     except RackError:
         replace(entry, phase="not ready").write()
         raise
-    if not loaded:
+    if not (loaded or topology.is_container):
         with phases.phase("save state", "Saving the machines' state for the next start"):
             build = client.call("POST", "/save", timeout=entry.slowness * client.LONG_S)["build"]
             home.saved_state_marker.write_text(json.dumps({"build": build}), "utf-8")
@@ -303,8 +308,12 @@ def _wait_until_ready(
 def reset(topology: RackTopology, phases: PhaseProgressDisplay) -> None:
     """Restore the saved state of every machine, including those that are switched off.
 
-    Raises ``RackPrerequisiteError`` if no rack of this clone is up, or if it has no saved state.
+    A container has no saved state, and is created again. Raises ``RackPrerequisiteError`` if no
+    rack of this clone is up, or if virtual machines have no saved state.
     """
+    if topology.is_container:
+        up(topology, phases, take_over=False, fresh=True)
+        return
     with lifecycle_lock():
         entry = record.read()
         if entry is None or not entry.is_controller_running:
@@ -335,6 +344,7 @@ def _stop_and_clean_up() -> bool:
         machine.terminate(0)
     for process in network.processes():
         process.terminate(STRAY_END_S)
+    container.release()
     network.remove()
     if RUNTIME.exists():
         shutil.rmtree(RUNTIME)

@@ -7,9 +7,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from blackstart.errors import Refusal
+from blackstart.model.site.site_kind import CONTAINER
 from blackstart.practice.rack import enter, host, record
 from blackstart.runtime.invocation import program_command
-from blackstart.runtime.location import SiteAccessLocation, caller_prefix
+from blackstart.runtime.location import SiteAccessLocation, caller_prefix, hosts_share_this_kernel
 from blackstart.runtime.signals import (
     deferring_signals,
     run_forwarding_signals,
@@ -53,9 +54,11 @@ class RackAccessLocation(SiteAccessLocation):
         return enter.machines_creation_time()
 
     def describe(self) -> Mapping[str, str]:
-        """Return a note for reports on whether the machines use KVM or are emulated."""
+        """Return a note for reports on whether the machines use KVM, are emulated or are neither."""
         from blackstart.practice.rack import status
 
+        if hosts_share_this_kernel():
+            return {CONTAINER: "the hypervisor is a container, which boots no kernel"}
         accelerated = status.read_status().kvm
         return {"machines": "QEMU, hardware virtualisation" if accelerated else "QEMU, emulated"}
 

@@ -11,6 +11,7 @@ from pathlib import Path
 from blackstart.practice.rack.command import run
 from blackstart.practice.rack.record import ProcessIdentity
 from blackstart.practice.rack.topology import RackTopology
+from blackstart.runtime.location import SHARED_KERNEL_NETWORK
 
 NAMESPACE = "blackstart-rack"
 HANDLE = Path("/run/netns") / NAMESPACE
@@ -41,6 +42,8 @@ def create(topology: RackTopology) -> None:
     Raises ``RackError`` with the message of ip(8) on failure.
     """
     run(["ip", "netns", "add", NAMESPACE], timeout=TIMEOUT_S)
+    if topology.is_container:
+        SHARED_KERNEL_NETWORK.symlink_to(HANDLE)
     prefix = topology.network.prefixlen
     commands = [
         "link set lo up",
@@ -48,7 +51,7 @@ def create(topology: RackTopology) -> None:
         "type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
         f"address add {topology.controller}/{prefix} dev {BRIDGE}",
     ]
-    for machine in topology.machines:
+    for machine in () if topology.is_container else topology.machines:
         commands += [
             f"address add {machine.bmc_address}/{prefix} dev {BRIDGE}",
             f"tuntap add dev {tap_name(machine.name)} mode tap",

@@ -1,4 +1,4 @@
-"""Switches one of the rack's machines on and off, by starting and killing its QEMU process."""
+"""Switches one of the rack's machines on and off, by starting and killing its process."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import logging
 from typing import Literal
 
+from blackstart.practice.rack.container import ContainerProcess
 from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.qemu import QemuProcess
 from blackstart.practice.rack.qemu_command import QemuBootFiles
@@ -23,7 +24,7 @@ log = logging.getLogger(__name__)
 class RackMachinePowerControl:
     """The power control of one rack machine; it runs in the rack's controller process.
 
-    Calls are serialised. A machine is on while its QEMU process runs, so one that shuts
+    Calls are serialised. A machine is on while its process runs, so one that shuts
     itself down is off. If QEMU crashes, it is restarted up to three times, which looks like a short
     power loss. An emulated machine gets a new process at each reset, and stays on meanwhile.
     """
@@ -35,7 +36,7 @@ class RackMachinePowerControl:
         self.swallow_next = False
         self.crashes = 0
         self._boot = boot
-        self._qemu: QemuProcess | None = None
+        self._process: QemuProcess | ContainerProcess | None = None
         self._lock = asyncio.Lock()
         self._timer: asyncio.Task[None] | None = None
         self._watch: asyncio.Task[None] | None = None
@@ -44,13 +45,13 @@ class RackMachinePowerControl:
 
     @property
     def state(self) -> PowerState:
-        """The power state: ``On`` while the machine's QEMU process runs or is being replaced."""
+        """The power state: ``On`` while the machine's process runs or is being replaced."""
         return "On" if self.pid is not None or self._is_resetting else "Off"
 
     @property
     def pid(self) -> int | None:
-        """The process ID of QEMU, or ``None`` while the machine is off."""
-        return self._qemu.pid if self._qemu is not None and self._qemu.alive else None
+        """The machine's process ID, or ``None`` while the machine is off."""
+        return self._process.pid if self._process is not None and self._process.alive else None
 
     async def on(self, *, load: bool = False) -> None:
         """Switch the machine on unless it is on. With ``load``, restore its saved state, paused."""
@@ -114,20 +115,25 @@ class RackMachinePowerControl:
         await self._start_process(load=load)
 
     async def _start_process(self, *, load: bool = False) -> None:
-        if self._qemu is not None:
-            await self._qemu.kill()
-        self._qemu = await QemuProcess.start(self.machine, self._boot, load=load)
-        record_machine_process(self.name, self._qemu.pid)
-        self._watch = asyncio.create_task(self._restart_after_crash(self._qemu))
+        if self._process is not None:
+            await self._process.kill()
+        if self.machine.is_container:
+            self._process = await ContainerProcess.start(self.machine, self._boot)
+            record_machine_process(self.name, self._process.pid)
+            log.info("%s: on, container process %d", self.name, self._process.pid)
+            return
+        self._process = await QemuProcess.start(self.machine, self._boot, load=load)
+        record_machine_process(self.name, self._process.pid)
+        self._watch = asyncio.create_task(self._restart_after_crash(self._process))
         if not self._boot.kvm:
-            self._reset_watch = asyncio.create_task(self._replace_after_reset(self._qemu))
-        log.info("%s: on, QEMU process %d%s", self.name, self._qemu.pid, " (saved)" * load)
+            self._reset_watch = asyncio.create_task(self._replace_after_reset(self._process))
+        log.info("%s: on, QEMU process %d%s", self.name, self._process.pid, " (saved)" * load)
 
     async def _replace_after_reset(self, qemu: QemuProcess) -> None:
         """Boot in a new process, since the old one's translated code slows writes to memory."""
         await qemu.wait_for_reset()
         async with self._lock:
-            if self._qemu is not qemu or not qemu.alive:
+            if self._process is not qemu or not qemu.alive:
                 return
             self._is_resetting = True
             try:
@@ -140,7 +146,7 @@ class RackMachinePowerControl:
     async def _restart_after_crash(self, qemu: QemuProcess) -> None:
         said = await qemu.crash()
         async with self._lock:
-            if said is None or self._qemu is not qemu:
+            if said is None or self._process is not qemu:
                 return
             self.crashes += 1
             log.error("%s: QEMU crashed: %s", self.name, said)
@@ -152,15 +158,17 @@ class RackMachinePowerControl:
                 log.error("%s", error)
 
     async def _off(self) -> None:
-        if self._qemu is not None:
-            await self._qemu.kill()
-            self._qemu = None
+        if self._process is not None:
+            await self._process.kill()
+            self._process = None
             log.info("%s: power cut", self.name)
 
     def _require_running(self) -> QemuProcess:
-        if self._qemu is None or not self._qemu.alive:
+        if self._process is None or not self._process.alive:
             raise RackMachineError(f"{self.name} is off")
-        return self._qemu
+        if isinstance(self._process, ContainerProcess):
+            raise RackMachineError(f"{self.name} is a container, which has no emulator to control")
+        return self._process
 
     def _cancel_timer(self) -> None:
         if self._timer is not None:

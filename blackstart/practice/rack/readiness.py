@@ -17,7 +17,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from blackstart.model.values.text import join_first
-from blackstart.practice.rack import client, record, ssh
+from blackstart.practice.rack import client, container, record, ssh
 from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.failed_units import FailedUnitRestarter
@@ -156,6 +156,7 @@ def _inspect_command(machine: RackMachine, guest: RackGuest, state: str) -> str:
 USUAL_S = 90.0
 """The duration of a cold start on a usual computer, for the estimate."""
 POLL_S = 3.0
+CONTAINER_POLL_S = 1.0
 REST_S = 60.0
 """The start counts as stalled once the machines were idle for this long without a new answer."""
 AT_REST = 0.5
@@ -206,6 +207,7 @@ def wait_until_ready(
     )
     waiting = list(readiness_ports(topology))
     count = len(waiting)
+    poll_s = CONTAINER_POLL_S if topology.is_container else POLL_S
     while waiting:
         query = urlencode([("name", name) for name in waiting])
         opened = client.call("GET", f"/doors?{query}", timeout=slowness * client.SHORT_S)["open"]
@@ -222,7 +224,7 @@ def wait_until_ready(
         if watch.should_give_up():
             raise watch.error(waiting)
         if waiting:
-            time.sleep(POLL_S)
+            time.sleep(poll_s)
     missing = _query_readiness(home, topology.machines, slowness * ASK_S)
     while missing:
         watch.record_unready_hosts(missing)
@@ -234,10 +236,11 @@ def wait_until_ready(
         )
         if not failed.restart(missing) and watch.should_give_up():
             raise watch.unready_machines_error(missing)
-        time.sleep(POLL_S)
+        time.sleep(poll_s)
         left = [machine for machine in topology.machines if machine.name in missing]
         missing = _query_readiness(home, left, slowness * ASK_S)
-    _wait_until_idle(watch)
+    if not topology.is_container:
+        _wait_until_idle(watch)
 
 
 def _query_readiness(
@@ -349,10 +352,9 @@ class _RackStartupTracker:
         Time spent waiting for a CPU is included (proc_pid_schedstat(5)), because other programs may
         be taking the machine's share.
         """
-        now, wanted = (
-            time.monotonic(),
-            [_demanded_cpu_seconds(it.pid) for it in record.recorded_machine_processes()],
-        )
+        processes = record.recorded_machine_processes()
+        now = time.monotonic()
+        wanted = container.cpu_seconds() or [_demanded_cpu_seconds(it.pid) for it in processes]
         before, self._wanted = self._wanted, (now, wanted)
         if before is None or len(before[1]) != len(wanted) or now - before[0] < 1:
             return 1.0
@@ -368,7 +370,7 @@ class _RackStartupTracker:
     def format_remaining_time(self) -> str:
         """Return the estimated remaining time as text for the progress line."""
         left = self.slowness * USUAL_S - (time.monotonic() - self.began)
-        return f", about {left / 60:.0f} min left" if left > 30 else ""
+        return f", about {left / 60:.0f} min left" if left > 30 and not self.topology.is_container else ""
 
     def error(self, silent: Collection[str]) -> RackMachineError:
         """Build the error for hosts that do not answer, with the reasons and a command to debug."""

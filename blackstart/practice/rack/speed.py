@@ -22,6 +22,8 @@ from blackstart.practice.rack.topology import RackTopology
 USUAL_S = 3.5
 """The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
 """
+USUAL_STARTS_S = 0.15
+"""The CPU seconds for 50 program starts, up to which a container needs no longer timeouts."""
 LIMIT_S = 60.0
 SPIN_S = 0.5
 LEAST_CPU_SHARE = 0.625
@@ -36,6 +38,18 @@ def slowness(image: RackImage, cache: Path, *, accelerated: bool) -> float:
         return pace.parse_slowness(os.environ[VARIABLE])
     own = 1.0 if accelerated else max(_emulated_boot_seconds(image, cache) / USUAL_S, 1.0)
     return own * measure_contention()
+
+
+def container_slowness() -> float:
+    """Return the slowness of a container, from the CPU time that this computer needs per process.
+
+    ``BLACKSTART_SLOWNESS`` in the caller's environment overrides the measurement.
+    """
+    if VARIABLE in os.environ:
+        return pace.parse_slowness(os.environ[VARIABLE])
+    before = kvm.children_cpu_seconds()
+    subprocess.run(["sh", "-c", "env true;" * 25], stdin=subprocess.DEVNULL, check=True)
+    return max((kvm.children_cpu_seconds() - before) / USUAL_STARTS_S, measure_contention())
 
 
 def _emulated_boot_seconds(image: RackImage, cache: Path) -> float:

@@ -22,7 +22,7 @@ UPS = "rackups"
 
 @dataclass(frozen=True, slots=True)
 class RackMachine:
-    """A QEMU virtual machine. Memory in MiB, disk sizes in GiB."""
+    """A QEMU virtual machine, or a systemd container. Memory in MiB, disk sizes in GiB."""
 
     name: str
     role: Role
@@ -33,6 +33,7 @@ class RackMachine:
     cpus: int = 2
     data_disk_gib: int = 4
     translation_cache_mib: int | None = None
+    is_container: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +95,16 @@ class RackTopology:
     packages: tuple[str, ...] = ()
     ups: str | None = None
     has_node_exporter: bool = True
+
+    @property
+    def is_container(self) -> bool:
+        """Whether the only machine is a container, which has no emulator, BMC or saved state."""
+        return any(machine.is_container for machine in self.machines)
+
+    @property
+    def has_nas(self) -> bool:
+        """Whether one of the machines is a NAS, whose shares the others mount."""
+        return any(machine.role == "nas" for machine in self.machines)
 
     def machine(self, name: str) -> RackMachine:
         """Return the machine with this name. Raises ``KeyError``."""
@@ -197,7 +208,17 @@ DEMO = replace(
 )
 """The smallest part of ``PVE`` that has a hypervisor, a NAS, MAAS and a DHCP client with Docker."""
 
+QUICK = replace(
+    DEMO,
+    name="quick",
+    site="rack-quick",
+    machines=(replace(DEMO.machine("pve1"), is_container=True),),
+)
+"""The hypervisor of ``DEMO`` as a container. It has no NAS, which would need its own kernel."""
+
 MAIN = PVE.name
 """The name of the default topology."""
-TOPOLOGIES: dict[str, RackTopology] = {PVE.name: PVE, LIBVIRT.name: LIBVIRT, DEMO.name: DEMO}
+TOPOLOGIES: dict[str, RackTopology] = {
+    topology.name: topology for topology in (PVE, LIBVIRT, DEMO, QUICK)
+}
 """The topologies that the command line offers, by name."""

@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element, SubElement
 from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.model.results.host_comparison import COLUMNS
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
 from blackstart.predict.forecast.report import measured_score
@@ -300,6 +300,8 @@ def _add_recovery_time(body: Element, details: DrillDetails) -> None:
     if details.summary.twin:
         paragraph(body, TWIN_LIMITS, "faint")
         return
+    if limits := details.summary.environment.get(CONTAINER):
+        paragraph(body, f"Limits: {limits}.", "faint")
     if took_s is None:
         paragraph(body, f"Recovery: {details.gist.recovery}.")
         if details.rows and details.summary.verdict is not Verdict.PASS:

@@ -29,7 +29,7 @@ from blackstart.model.results.fixes import (
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
+from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
 from blackstart.model.site.without_ssh import WATCHED_ONLY
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
@@ -165,6 +165,8 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         )
     if summary.twin and injected:
         yield LabelledOutputLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
+    if injected and (limits := summary.environment.get(CONTAINER)):
+        yield LabelledOutputLine("limits", limits, brief=True)
     if summary.parts.stand_in:
         yield LabelledOutputLine("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from blackstart.model.results.verdict import Judgement, Verdict
 
 INVENTORY = "inventory/rack-demo.yaml"
+QUICK_INVENTORY = "inventory/rack-quick.yaml"
 REBOOT = "scenarios/test_node_reboot.py::test_node_reboot[pve1]"
 NAS = "scenarios/test_nas_outage.py::test_nas_stops[nas1]"
 MEMORY = "scenarios/test_memory_pressure.py::test_memory_share_of_a_node[pve1]"
@@ -16,6 +17,8 @@ MAAS = "scenarios/test_maas_restart.py::test_maas_restart[maas]"
 RESET = "scenarios/test_hard_reset.py::test_hard_reset[nas1]"
 DRILLS = {"memory": MEMORY, "maas": MAAS, "nas": NAS, "reboot": REBOOT}
 """The shortest drill comes first. The reboot comes last, because it outdates most baselines."""
+QUICK_DRILLS = {"maas": MAAS, "reboot": REBOOT}
+"""The drills that can run on a container."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,7 +74,8 @@ def compose(topology: RackTopology, machine: RackMachine, secrets: Path, dest: P
     base.write(
         dest / "root/etc/blackstart-rack/site",
         f"role={machine.role}\naddress={machine.address}\ndomain={topology.domain}\n"
-        f"votes={corosync.total_votes(topology)}\ndata={base.DATA_MOUNT[machine.role]}\n",
+        f"votes={corosync.total_votes(topology)}\ndata={base.DATA_MOUNT[machine.role]}\n"
+        f"shares='{' '.join(hypervisor.nas_mount_points(topology))}'\n",
     )
     nut.configure_nut(topology, machine, secrets, dest / "root")
     ROLES[machine.role](topology, machine, secrets, dest)

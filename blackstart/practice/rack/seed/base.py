@@ -9,6 +9,7 @@ from pathlib import Path
 from blackstart.practice.rack.topology import RackMachine, RackTopology
 
 NIC = "enp0s18"  # PCI slot 0x12 on QEMU's root bus, where Proxmox VE puts a guest's first card
+CONTAINER_NIC = "host0"  # named by systemd-nspawn
 DATA_MOUNT = {"hypervisor": "/srv/local", "libvirt": "/var/lib/libvirt/images", "nas": "/export"}
 BRIDGES: dict[str, tuple[str, tuple[str, ...]]] = {
     "hypervisor": ("vmbr0", ()),
@@ -65,8 +66,11 @@ def write_common_files(
     write(etc / "hosts", render_etc_hosts(topology))
     write(etc / "resolv.conf", render_resolv_conf(topology))
     write(etc / "network/interfaces", _interfaces_file(topology, machine))
-    write(etc / "fstab", _fstab_file(topology, machine))
-    write(etc / "systemd/network/10-lan.link", _LINK.format(mac=machine.mac, name=NIC))
+    if machine.is_container:  # it starts with its disks mounted, and has no udev to wait for
+        write(etc / "systemd/system/networking.service.d/card.conf", "")
+    else:
+        write(etc / "fstab", _fstab_file(topology, machine))
+        write(etc / "systemd/network/10-lan.link", _LINK.format(mac=machine.mac, name=NIC))
     write(etc / "systemd/system/emergency.service.d/rack.conf", _EMERGENCY)
     write(etc / "systemd/journald.conf.d/rack.conf", _JOURNAL)
     raise_systemd_timeouts(root)
@@ -101,17 +105,18 @@ def render_resolv_conf(topology: RackTopology) -> str:
 
 def _interfaces_file(topology: RackTopology, machine: RackMachine) -> str:
     address = f"{machine.address}/{topology.network.prefixlen}"
+    nic = CONTAINER_NIC if machine.is_container else NIC
     lines = ["auto lo", "iface lo inet loopback", ""]
     if machine.role in BRIDGES:
         bridge, more = BRIDGES[machine.role]
         lines += [
-            f"iface {NIC} inet manual",
+            f"iface {nic} inet manual",
             "",
             f"auto {bridge}",
             f"iface {bridge} inet static",
             f"    address {address}",
             f"    gateway {topology.controller}",
-            f"    bridge_ports {NIC}",
+            f"    bridge_ports {nic}",
             "    bridge_stp off",
             "    bridge_fd 0",
             f"    bridge_hw {machine.mac}",
@@ -120,8 +125,8 @@ def _interfaces_file(topology: RackTopology, machine: RackMachine) -> str:
         ]
     else:
         lines += [
-            f"auto {NIC}",
-            f"iface {NIC} inet static",
+            f"auto {nic}",
+            f"iface {nic} inet static",
             f"    address {address}",
             f"    gateway {topology.controller}",
         ]

@@ -47,11 +47,12 @@ def render_corosync_conf(topology: RackTopology) -> str:
         if has_quorum_device(topology)
         else ""
     )
+    system = "system {\n  sched_rr: no\n}\n\n" if topology.is_container else ""
     return (
         "logging {\n  debug: off\n  to_syslog: yes\n}\n\n"
         f"nodelist {{\n{members}}}\n\n"
         f"quorum {{\n{device}  provider: corosync_votequorum\n}}\n\n"
-        f"totem {{\n  cluster_name: {topology.site}\n  config_version: 3\n"
+        f"{system}totem {{\n  cluster_name: {topology.site}\n  config_version: 3\n"
         "  interface {\n    linknumber: 0\n  }\n  ip_version: ipv4-6\n  link_mode: passive\n"
         f"  secauth: on\n  token: {TOKEN_MS}\n  transport: knet\n  version: 2\n}}\n"
     )

@@ -11,13 +11,14 @@ from blackstart.practice.rack.topology import RackGuest, RackTopology
 CONFIG = "var/lib/pve-cluster/config"
 CREATED = 1764547200  # 2025-12-01T00:00Z, the same in every rack
 
-STORAGE = """\
+LOCAL_STORAGE = """\
 dir: local
 	path /srv/local/vz
 	content images,rootdir,iso,vztmpl,snippets
 	is_mountpoint /srv/local
 	shared 0
-
+"""
+NAS_STORAGE = """
 dir: nas-backups
 	path /mnt/nas/backups
 	content backup
@@ -103,8 +104,8 @@ def write_cluster_configuration(topology: RackTopology, root: Path) -> None:
     """Write the cluster's configuration, of all nodes, to the directory that pmxcfs imports."""
     config = root / CONFIG
     files = {
-        "storage.cfg": STORAGE,
-        "jobs.cfg": JOBS,
+        "storage.cfg": LOCAL_STORAGE + (NAS_STORAGE if topology.has_nas else ""),
+        "jobs.cfg": JOBS if topology.has_nas else "",
         "datacenter.cfg": "keyboard: en-us\n",
         "corosync.conf": corosync.render_corosync_conf(topology),
     }

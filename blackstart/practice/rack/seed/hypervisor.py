@@ -41,7 +41,11 @@ def write_hypervisor_files(
     files.copy_packaged_tree("hosting", root)
     files.copy_packaged_tree("hypervisor", root)
     _install_standins(root)
-    add_nas_fstab_entries(topology, root)
+    if machine.is_container:  # the setting belongs to the kernel
+        (root / "etc/tmpfiles.d/blackstart-thrashing.conf").unlink()
+    if topology.has_nas:
+        add_nas_fstab_entries(topology, root)
+        _schedule_backups(root)
     corosync.write_cluster_node_files(topology, secrets, root)
     datacenter.write_cluster_configuration(topology, root)
     for shipped in shipping.cluster_files(secrets, topology):
@@ -57,16 +61,24 @@ def write_hypervisor_files(
     for unit in UNITS:
         if unit != NODE_EXPORTER or topology.has_node_exporter:
             base.enable_unit(root, unit)
+    images = dest / "data/vz/images"
+    images.mkdir(parents=True)
+    for guest in topology.guests_of(machine.name):
+        guests.create_guest_disks(topology, guest, secrets, images)
+
+
+def _schedule_backups(root: Path) -> None:
     yesterday = datetime.now(UTC) - timedelta(days=1)
     for backup, time in BACKUPS.items():
         unit = f"{backup}.timer"
         text = TIMER % (f"{backup}.service", min(yesterday.day, 28), time)
         base.write(root / "etc/systemd/system" / unit, text)
         base.enable_unit(root, unit, target="timers.target")
-    images = dest / "data/vz/images"
-    images.mkdir(parents=True)
-    for guest in topology.guests_of(machine.name):
-        guests.create_guest_disks(topology, guest, secrets, images)
+
+
+def nas_mount_points(topology: RackTopology) -> list[str]:
+    """Return the directories on which a hypervisor mounts the exports of the NAS."""
+    return [f"/mnt/nas/{store}" for store in STORES] if topology.has_nas else []
 
 
 def add_nas_fstab_entries(topology: RackTopology, root: Path) -> None:
