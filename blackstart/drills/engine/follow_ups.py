@@ -36,17 +36,13 @@ from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.site.inventory import Inventory
-from blackstart.pace import paced
+from blackstart.observe.probes.runner import ProbeRunner
 
 RENEWAL = "lease-renewal"
 DeadManArmer = Callable[[FaultPlan, ExitStack], object]
 """Arms a plan's dead-man timer, and renews it until the stack closes."""
 STEADY_S = 3.0
 """Seconds of uninterrupted successful probes after which a required server counts as up."""
-NOTICED_S = paced(10.0)
-"""Seconds that a probe needs to notice an outage. DHCP is probed every 5 s with a 3 s timeout, and
-counts as healthy until then.
-"""
 
 
 def nest_in_cut(inventory: Inventory, first: FaultPlan, plan: FaultPlan) -> FaultPlan:
@@ -137,9 +133,7 @@ class FollowUpFaultInjector:
         The first fault had taken effect by ``active_at``. Raises ``DriverError`` if a command is
         rejected.
         """
-        waiting = RequiredServiceWaiter(self.site, probes)
-        if any(plan.waits_for_subjects for _, plan in self.planned):
-            self.site.clock.sleep(max(active_at + NOTICED_S - self.site.clock.monotonic(), 0.0))
+        waiting = RequiredServiceWaiter(self.site, probes, active_at)
         for fault, plan in self.planned:
             if plan.deadman is None and self._may_inject(waiting, plan):
                 self._record_plan(fault, plan)
@@ -261,11 +255,13 @@ class FollowUpFaultInjector:
 class RequiredServiceWaiter:
     """Waits for the services that follow-up faults need to recover.
 
-    Each service is awaited only once, and for no longer than its recovery budget.
+    Each service is awaited only once, and for no longer than its recovery budget. It must answer a
+    request that was sent after ``fault_active_at``, because earlier answers predate its outage.
     """
 
     site: SiteDrivers
     probes: ProbeRunnerProtocol
+    fault_active_at: float
     _known: dict[str, bool] = field(default_factory=dict)
 
     def format_unrecovered(self, needs: Sequence[str]) -> str:
@@ -279,7 +275,15 @@ class RequiredServiceWaiter:
 
     def _wait_until_steady(self, name: str) -> bool:
         def poll_is_steady() -> bool | None:
-            return (self.probes.held(name) or 0.0) >= STEADY_S or None
+            is_steady = (self.probes.held(name) or 0.0) >= STEADY_S
+            return (is_steady and self._has_answered_since_fault(name)) or None
 
         budgets = {subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)}
         return wait_for(self.site.clock, poll_is_steady, bound_s=budgets[name]) is not None
+
+    def _has_answered_since_fault(self, name: str) -> bool:
+        if not isinstance(self.probes, ProbeRunner):  # simulated probes answer at once
+            return True
+        if name in self.probes.unprobed_since(self.fault_active_at):
+            return False
+        return name not in self.probes.flush() and self.probes.held(name) is not None

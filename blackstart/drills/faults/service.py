@@ -50,7 +50,7 @@ BITE_S = paced(90.0)
 
 END_S = 2 * BITE_S
 """Seconds to wait for old processes to end. MAAS's API server can last until systemd kills it."""
-MAAS_STEADY_S = paced(10.0)
+MAAS_STEADY_S = 10.0
 """Seconds for which MAAS's daemons must keep their processes; it restarts some while it starts."""
 FAILED_S = paced(90.0)
 """Seconds after which a failed unit is given up; MAAS tries to start its services every minute."""
@@ -114,6 +114,8 @@ class ServiceRestartFault(ServiceFault):
         """Confirm that every daemon runs again, or report those that do not with their errors."""
         began_at = site.clock.monotonic()
         steady_s = MAAS_STEADY_S if len(plan.state_before["daemons"]) > 1 else 0.0
+        if site.inventory.rack is None:  # the rack's stand-in starts each daemon only once
+            steady_s = paced(steady_s)
         last: dict[str, DaemonState] = {}
         changed_at, failed_at = began_at, dict[str, float]()
 

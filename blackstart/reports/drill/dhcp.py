@@ -31,7 +31,8 @@ def _describe_outage(summary: DrillSummary, result: DhcpServerResult) -> str:
     if probe is None or probe.distrusted is not None or summary.twin:
         return f"the outage of {result.server} was not measured" if result.was_restarted else ""
     if probe.outage is None:
-        return f"{result.server} answered every probe" if result.was_restarted else ""
+        missed = f"the outage of {result.server} was too short for the probes to measure"
+        return missed if result.was_restarted else ""
     if probe.outage.upper_s is None:
         return f"{result.server} was away for at least {format_duration(probe.outage.lower_s)}"
     return (
