@@ -1,10 +1,10 @@
-"""Time the README's demo, from an empty cache to the report, beside an earlier version.
+"""Time the quick demo, from an empty cache to the report, beside the full one as the baseline.
 
-    tox -e bench -- first_drill --baseline --directory OLD_CLONE COMMAND...
+    tox -e bench -- first_drill --baseline [--directory CLONE] COMMAND...
     tox -e bench -- first_drill COMMAND...
 
-``COMMAND`` runs ``tox -e demo`` in a clean clone of the repository in which it starts. Run both on
-an idle computer, one after the other, with the same ``BLACKSTART_SLOWNESS``.
+``COMMAND`` runs ``tox -e demo``, the second time with ``--quick``, in a clean clone of the
+repository in which it starts. Run both on an idle computer, one after the other.
 """
 
 from __future__ import annotations

@@ -203,7 +203,10 @@ SHIPPED: Mapping[str, FaultKind] = {
         parameters=(UNITS,),
     ),
     "service-stop": FaultKind(
-        _HOST, module="blackstart.drills.faults.unit_hold", may_share_kernel=True, parameters=(DURATION, UNITS)
+        _HOST,
+        module="blackstart.drills.faults.unit_hold",
+        may_share_kernel=True,
+        parameters=(DURATION, UNITS),
     ),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never", parameters=(DURATION,)),
     "containers-lost": FaultKind(

@@ -200,7 +200,8 @@ def ensure(
             _build(RackImage(unfinished), images / "build.log", say, more)
             unfinished.rename(image.directory)
         if unpacking is not None:
-            say("unpacking QEMU")
+            if not unpacking.ready():
+                say("unpacking QEMU")
             unpacking.get()
             unpacked.rename(emulator)
     return image

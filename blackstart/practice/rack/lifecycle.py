@@ -144,7 +144,9 @@ def build(topology: RackTopology, phases: PhaseProgressDisplay) -> image.RackIma
     """Return the disk image for the machines, building it if it is not cached."""
     host.make_directory_for_caller(cache())
     with phases.phase("image", "Building the machines' image, once") as say:
-        return image.ensure(cache(), say, topology.packages, with_emulator=not topology.is_container)
+        return image.ensure(
+            cache(), say, topology.packages, with_emulator=not topology.is_container
+        )
 
 
 def up(

@@ -54,7 +54,7 @@ class RackAccessLocation(SiteAccessLocation):
         return enter.machines_creation_time()
 
     def describe(self) -> Mapping[str, str]:
-        """Return a note for reports on whether the machines use KVM, are emulated or are neither."""
+        """Return a note for reports on how the machines run."""
         from blackstart.practice.rack import status
 
         if hosts_share_this_kernel():

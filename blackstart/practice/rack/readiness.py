@@ -370,7 +370,8 @@ class _RackStartupTracker:
     def format_remaining_time(self) -> str:
         """Return the estimated remaining time as text for the progress line."""
         left = self.slowness * USUAL_S - (time.monotonic() - self.began)
-        return f", about {left / 60:.0f} min left" if left > 30 and not self.topology.is_container else ""
+        is_shown = left > 30 and not self.topology.is_container
+        return f", about {left / 60:.0f} min left" if is_shown else ""
 
     def error(self, silent: Collection[str]) -> RackMachineError:
         """Build the error for hosts that do not answer, with the reasons and a command to debug."""

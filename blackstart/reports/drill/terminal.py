@@ -163,10 +163,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         yield LabelledOutputLine(
             "forecast", forecast.headline(ExplainedForecast(forecast=summary.forecast))
         )
-    if summary.twin and injected:
-        yield LabelledOutputLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
-    if injected and (limits := summary.environment.get(CONTAINER)):
-        yield LabelledOutputLine("limits", limits, brief=True)
+    yield from _limit_lines(summary) if injected else ()
     if summary.parts.stand_in:
         yield LabelledOutputLine("stand-ins", ", ".join(summary.parts.stand_in))
     if not summary.plan_only:
@@ -177,6 +174,14 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         why = (directory / NO_PICTURES).read_text("utf-8").strip()
         yield LabelledOutputLine("pictures", f"not drawn: {why}")
     yield LabelledOutputLine("next", _next_step(summary), brief=_needs_retest(summary))
+
+
+def _limit_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
+    """Yield what a drill cannot show, because it ran on twins or on a container."""
+    if summary.twin:
+        yield LabelledOutputLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
+    if limits := summary.environment.get(CONTAINER):
+        yield LabelledOutputLine("limits", limits, brief=True)
 
 
 def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:

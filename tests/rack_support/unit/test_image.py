@@ -38,12 +38,20 @@ def test_rack_image_is_built_once_and_then_reused(tools: Path, tmp_path: Path) -
     built = image.ensure(tmp_path / "cache", said.append)
     assert built.kernel.read_text() == "kernel\n"
     assert built.disk.exists()
-    assert said == ["done", "making the file system"]
+    assert said[:2] == ["done", "making the file system"]
     assert os.access(built.qemu, os.X_OK)
     assert os.access(built.ipmi, os.X_OK)
     program(tools, "mmdebstrap", FAILS)
     again = image.ensure(tmp_path / "cache", said.append)
     assert again.build == built.build
+
+
+def test_emulator_is_added_to_an_image_that_a_container_used(tools: Path, tmp_path: Path) -> None:
+    built = image.ensure(tmp_path, lambda _: None, with_emulator=False)
+    build = built.build
+    assert not built.qemu.exists()
+    assert image.ensure(tmp_path, lambda _: None).build == build
+    assert os.access(built.qemu, os.X_OK)
 
 
 def test_a_build_that_fails_leaves_no_image_and_names_its_log(tools: Path, tmp_path: Path) -> None:

@@ -104,12 +104,10 @@ class TargetConsentGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a target has no valid consent to this fault, or the plan exceeds its limits."""
-        if refusal := _refuse_on_shared_kernel(request):
-            return refusal
         plan = request.plan
         now = request.site.clock.wall()
-        if behind := clock_is_behind(request.terms.drills, now):
-            return behind
+        if error := _refuse_on_shared_kernel(request) or clock_is_behind(request.terms.drills, now):
+            return error
         today = datetime.fromtimestamp(now, UTC).date()
         targets = plan.consent_required_from or (plan.target,)
         for target in targets:

@@ -29,9 +29,9 @@ INVENTORIES = {DEMO.name: INVENTORY, QUICK.name: QUICK_INVENTORY}
 INTRODUCTIONS = {
     DEMO.name: {
         "cluster": "the hypervisor pve1 with the guests maas and docker1, and the NAS nas1",
-        "real": "two QEMU machines with Linux and systemd; NFS, ISC dhcpd, BIND, corosync and Docker",
-        "stand-ins": "the APIs of Proxmox VE and MAAS, and the BMCs; the guests are systemd containers",
-        "asserts": "guests boot, DNS resolves, containers run, addresses stay, and no write is lost",
+        "real": "two QEMU machines with Linux, systemd, NFS, ISC dhcpd, BIND, corosync and Docker",
+        "stand-ins": "the APIs of Proxmox VE and MAAS, and the BMCs; the guests are containers",
+        "asserts": "guests boot, DNS resolves, containers run, addresses stay, no write is lost",
     },
     QUICK.name: {
         "cluster": "the hypervisor pve1 with the guests maas and docker1",
