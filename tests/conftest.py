@@ -97,7 +97,8 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     """Narrow the paths for ``--for`` and ``--suite``, before any worker is started."""
     if config.option.changed or config.option.map:
         config.option.suite = None
-    if (suite := config.option.suite) not in (None, "fast"):
+    # pytest collects hundreds of file arguments slowly, so the larger suites ignore files instead.
+    if (suite := config.option.suite) in {"integration", "smoke"}:
         config.args = [str(file) for file in suites.files_with_marker(config.args, suite)]
         if not config.args:
             raise pytest.UsageError(f"--suite: these paths have no {suite} test")
@@ -121,9 +122,8 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Avoid importing files that have no fast test."""
-    is_ignored = config.option.suite == "fast" and suites.is_integration_module(collection_path)
-    return is_ignored or None
+    """Avoid importing files that have no test of the selected suite."""
+    return suites.is_ignored(collection_path, config.option.suite) or None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
@@ -131,9 +131,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.option.changed:
         return
     if suite := config.option.suite:
-        others = [item for item in items if not suites.is_in_suite(item, suite)]
-        items[:] = [item for item in items if suites.is_in_suite(item, suite)]
-        config.hook.pytest_deselected(items=others)
+        selected = dict.fromkeys(suites.select(items, suite))
+        config.hook.pytest_deselected(items=[item for item in items if item not in selected])
+        items[:] = selected
 
     def sort_key(item: pytest.Item) -> tuple[bool, bool, bool, int]:
         file = item.nodeid.partition("::")[0]
@@ -194,9 +194,7 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
     if not speed_patches.ENABLED:
         return
     files = suites.files_in(config.args)
-    if config.option.suite == "fast":
-        files = (file for file in files if not suites.is_integration_module(file))
-    worker = preloaded.share(files)
+    worker = preloaded.share(it for it in files if not suites.is_ignored(it, config.option.suite))
     for spec in specs:
         spec.python = worker
 
@@ -204,9 +202,9 @@ def pytest_xdist_setupnodes(config: pytest.Config, specs: Sequence[XSpec]) -> No
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Start more workers than processors, because many tests wait for a program or a timeout.
 
-    The fast tests wait less, and each further worker collects all of them again.
+    The fast and extended tests wait less, and each further worker collects all of them again.
     """
-    maximum = (2 if config.option.suite == "fast" else 3) * (os.cpu_count() or 1)
+    maximum = (2 if config.option.suite in {"fast", "extended"} else 3) * (os.cpu_count() or 1)
     return min(maximum, len(config.args) // 2) if config.option.changed else maximum
 
 

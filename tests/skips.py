@@ -23,7 +23,7 @@ EXPECTED = {
     "another file system": r"^temporary files are on |^the root of a container ",
     HISTORY: r"not in this clone's history",
 }
-"""What the fast tests may lack as an ordinary user in a plain clone, and the matching reasons."""
+"""What fast and extended tests may lack as an ordinary user in a plain clone, and the reasons."""
 
 
 def classify(reason: str) -> str | None:

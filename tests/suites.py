@@ -1,8 +1,9 @@
 """Select a suite of tests by its marker.
 
 An ``integration`` test starts a real server, systemd, QEMU, a browser, Allure or a package
-installer, needs the whole program in a new Python process, or is an exhaustive sweep. CI runs those
-that are also marked ``smoke``. Every test without a marker is a fast one.
+installer, needs the whole program in a new Python process, or is too slow for CI. CI runs those
+that are also marked ``smoke``. An ``extended`` test is a sweep, a property test, a state machine
+or a further variant of an end-to-end test. Every test without a marker is a fast one.
 
 Importing all test files takes most of a minute, so their text is searched for the markers first.
 """
@@ -10,26 +11,69 @@ Importing all test files takes most of a minute, so their text is searched for t
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).parents[1]
-SUITES = ("fast", "integration", "smoke")
-_MARKED_MODULE = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.integration\b", re.MULTILINE)
+SUITES = ("fast", "extended", "integration", "smoke")
+_MODULE_MARKER = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(\w+)\b(?!\()", re.MULTILINE)
 
 
-def is_in_suite(item: pytest.Item, suite: str) -> bool:
-    """Return whether a test belongs to one of ``SUITES``."""
-    if suite == "fast":
-        return item.get_closest_marker("integration") is None
-    return item.get_closest_marker(suite) is not None
+def select(items: Iterable[pytest.Item], suite: str) -> list[pytest.Item]:
+    """Return the tests that belong to one of ``SUITES``, in their original order."""
+    if suite in {"integration", "smoke"}:
+        return [item for item in items if item.get_closest_marker(suite)]
+    candidates = [item for item in items if not item.get_closest_marker("integration")]
+    extended = set(_extended_tests(candidates))
+    for path in {item.path for item in extended}:
+        if is_ignored(path, "extended"):
+            # --suite=extended would not collect this file, so its tests would never run.
+            raise pytest.UsageError(f"{path}: apply pytest.mark.extended in the test file itself")
+    return [item for item in candidates if (item in extended) == (suite == "extended")]
+
+
+def _extended_tests(items: Iterable[pytest.Item]) -> Iterator[pytest.Item]:
+    """Yield the tests that are marked ``extended``, except the cases that the marker keeps fast.
+
+    ``keep`` is a list of parameter IDs, or a number of leading cases. With ``per``, a function of
+    the test's parameters, that number applies to each value that the function returns.
+    """
+    seen: Counter[object] = Counter()
+    for item in items:
+        if (marker := item.get_closest_marker("extended")) is None:
+            continue
+        keep, per = marker.kwargs.get("keep", 0), marker.kwargs.get("per")
+        if isinstance(keep, int):
+            group = item.nodeid.partition("[")[0], per and per(**item.callspec.params)
+            seen[group] += 1
+            is_kept = seen[group] <= keep
+        else:
+            is_kept = item.callspec.id in keep
+        if not is_kept:
+            yield item
+
+
+def module_marker(path: Path) -> str | None:
+    """Return the name of a test file's first ``pytestmark``, unless that has arguments."""
+    match = path.match("test_*.py") and _MODULE_MARKER.search(path.read_text())
+    return match[1] if match else None
 
 
 def is_integration_module(path: Path) -> bool:
     """Return whether a path is a file of tests whose first ``pytestmark`` is ``integration``."""
-    return path.match("test_*.py") and bool(_MARKED_MODULE.search(path.read_text()))
+    return module_marker(path) == "integration"
+
+
+def is_ignored(path: Path, suite: str | None) -> bool:
+    """Return whether the fast or the extended suite can omit a test file without importing it."""
+    if suite == "fast":
+        return module_marker(path) in {"extended", "integration"}
+    if suite == "extended":
+        return path.match("test_*.py") and "pytest.mark.extended" not in path.read_text()
+    return False
 
 
 def files_in(arguments: Iterable[str]) -> Iterator[Path]:

@@ -22,6 +22,8 @@ from tests.support.common import printed_commands
 from tests.support.vendors.maas_recorded import SCHEMA_FILE as MAAS_SCHEMA
 from tests.support.vendors.pve_schema import ABSENT, SCHEMA_FILE, load_schema
 
+pytestmark = pytest.mark.extended
+
 CONFIG = {"qm": "/nodes/{node}/qemu/{vmid}/config", "pct": "/nodes/{node}/lxc/{vmid}/config"}
 BEHIND = {
     "qm set": ("PUT", CONFIG["qm"]),

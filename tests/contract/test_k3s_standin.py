@@ -19,6 +19,8 @@ from tests.support.vendors.k3s_schemas import (
     fits,
 )
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def healthy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:

@@ -158,6 +158,7 @@ def test_a_maas_that_is_gone_is_unreachable(tmp_path: Path) -> None:
     api.close()
 
 
+@pytest.mark.extended
 def test_an_import_by_the_driver_replaces_every_image(site: StandIn) -> None:
     api = MaasApiClient(site.url, key=ADMINISTRATOR, ca=site.ca)
     maas = MaasDriver(api)

@@ -20,6 +20,8 @@ from tests.support.sites.dhcp_offers import DEAD, SITE_DNS, Network, offer
 from tests.support.vendors.maas_rack import ADMINISTRATOR, racks_state
 from tests.support.vendors.maas_standin import STOPPED, standing_in
 
+pytestmark = pytest.mark.extended
+
 RACK = load(ROOT / "inventory/rack-demo.yaml")
 
 

@@ -141,6 +141,7 @@ BARRED_STATES = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("state", STATES)
 def test_doctor_asks_once(state: str, owner: Owner) -> None:
     owner.has(*STATES[state])

@@ -6,6 +6,8 @@ import time
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from blackstart.drivers.proxmox.api import ProxmoxApiClient, parse_token
 from blackstart.drivers.proxmox.snapshot import DEADLINE_S, ProxmoxFactsReader
 from blackstart.drivers.time import SystemClock
@@ -14,6 +16,8 @@ from blackstart.practice.rack.standins.pve.shipping import FULL_TOKEN
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_node import COROSYNC
 from tests.support.vendors.pve_site import SiteNode, members_file
+
+pytestmark = pytest.mark.extended
 
 GUESTS = 60
 ANSWER_S = 0.05

@@ -14,6 +14,7 @@ CASES = [
 ]
 
 
+@pytest.mark.extended(keep=1, per=lambda case: case.given["right"])
 @pytest.mark.parametrize("case", CASES)
 def test_the_check_says_what_is_right(case: Case) -> None:
     verdict, said = case.answer()

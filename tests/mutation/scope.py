@@ -53,4 +53,4 @@ TESTS = (
     *_tests("simulation", "cases", "consent_limits", "recover_released"),
     *_tests("unit/observe/services", "choice", "identity"),
 )
-"""Glob patterns below ``tests/``. Only the fast tests in these files run."""
+"""Glob patterns below ``tests/``. The fast and the extended tests in these files run."""

@@ -207,6 +207,7 @@ def test_outage_confirms_the_reboot_if_kubernetes_stays_down(tmp_path):
     assert proof(harness).endswith("its Kubernetes Node has reported no new boot ID")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "control",
     [

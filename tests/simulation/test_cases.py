@@ -21,6 +21,13 @@ from tests.support.drills.kill_points import scratch
 from .cases import tell
 
 FOLDERS = sorted(path.parent for path in CASES.glob("*/commands"))
+REPRESENTATIVE = (
+    *("reboot", "nas-stop", "memory", "maas-restart-renewed"),
+    *("clock-step", "cold-start", "cpu-load", "disk-fill", "guest-stop", "image-sync"),
+    *("internet-cut-off", "packet-loss", "partition", "power-cut", "service-kill", "ups-shutdown"),
+    *("guest-never-returns", "killed-then-recovered", "revert-does-nothing", "stop-condition"),
+)
+"""The cases in the fast suite: the demo's four faults, other faults, and drills that go wrong."""
 GOLDEN = "journal.golden"
 WRITE = "BLACKSTART_WRITE_GOLDEN"
 
@@ -43,6 +50,7 @@ def compare(folder: Path, told: str) -> None:
     assert told == was, "\n".join(diff)
 
 
+@pytest.mark.extended(keep=REPRESENTATIVE)
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: path.name)
 def test_simulated_drill_writes_the_same_journal_as_its_golden_file(
     folder: Path, root: Path

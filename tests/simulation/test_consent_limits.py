@@ -447,6 +447,7 @@ WITH_UNITS = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("function", WITH_UNITS)
 @settings(max_examples=25, derandomize=True)
 @given(data=st.data())
@@ -454,6 +455,7 @@ def test_consent_decides_about_a_service(function: str, data: st.DataObject) -> 
     check_consents(data, function)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("function", [name for name in CASES_BY_FUNCTION if name not in WITH_UNITS])
 @settings(max_examples=6, derandomize=True)
 @given(data=st.data())

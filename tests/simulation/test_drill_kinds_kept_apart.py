@@ -79,6 +79,7 @@ def put(drills: tuple[Path, ...], into: Path, prefix: str) -> None:
         write_files(into / f"{prefix}{number}", pictures=False)
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("kind", [SiteKind.TWIN, SiteKind.SIMULATED])
 def test_drills_on_vm_clones_or_in_simulation_are_not_counted_as_real_drills(

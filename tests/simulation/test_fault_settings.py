@@ -2,9 +2,13 @@
 
 import re
 
+import pytest
+
 from blackstart.loader.inventory import parse
 from tests.support.drills.command_line import run
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.extended
 
 DEMO = ROOT / "inventory/rack-demo.yaml"
 

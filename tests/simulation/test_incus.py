@@ -36,6 +36,7 @@ def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> Non
     assert drill_leftovers(world) == ()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_an_incus_instance_stays_off(tmp_path: Path, family: str) -> None:
     world = SimulatedSiteState(incus_site(), SimulatedFailures(never_returns=frozenset({"box"})))

@@ -106,6 +106,7 @@ def test_outage_of_all_of_maas_outlasts_a_lease(tmp_path: Path) -> None:
     assert plan(tmp_path, with_max_duration(900), MAAS_OUTAGE, "dns1").strength.duration_s == 150
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("limit", ["", ", max_duration: 15m"], ids=["plain", "limited"])
 def test_outage_of_all_of_maas_needs_a_max_duration(tmp_path: Path, limit: str) -> None:
     consent = "service-stop: {until: 2099-12-31"

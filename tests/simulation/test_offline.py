@@ -37,6 +37,7 @@ def offline_losses(harness):
     return {loss["label"]: loss["verdict"] for loss in entry.data["losses"]}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("fault", "subject", "losses"),
     [
@@ -116,6 +117,7 @@ def test_fault_that_cannot_follow_a_cut_is_an_error(tmp_path, fault, then, probl
     assert not harness.world.bitten
 
 
+@pytest.mark.extended
 def test_shipped_world_fails_the_drill_in_its_own_row(tmp_path):
     world = "scenarios/worlds/a-service-needs-the-internet.yaml"
     arguments = ["--inventory", f"{ROOT}/inventory/rack.yaml", "--world", world]

@@ -39,6 +39,7 @@ def test_inventory_service_with_both_host_and_guest_keys_is_rejected():
         parse(TEXT.replace("eth0, guest: box", "eth0, guest: box, host: box"), "site")
 
 
+@pytest.mark.extended
 def test_service_drills_run_on_a_host_without_guests_and_skipped_drills_say_why(tmp_path):
     chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
     chosen += " or maas_restart or image_sync or dhcp_away or nas_stops"
@@ -63,6 +64,7 @@ def test_service_drills_run_on_a_host_without_guests_and_skipped_drills_say_why(
     assert "no Docker Compose project" not in ran.said
 
 
+@pytest.mark.extended
 def test_drill_plan_lists_the_scenarios_whose_faults_a_node_has_opted_in_to(tmp_path):
     words = ("--simulated", "--plan", f"--inventory={FILE}")
     ran = run(tmp_path, "blackstart", "drill", *words, "-k", "test_memory_until_oom or full_disk")

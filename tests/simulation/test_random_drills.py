@@ -25,6 +25,8 @@ from tests.support.drills.world_state import differences_from_initial_state, dri
 
 from .random_worlds import TARGETS, Drawn, draw
 
+pytestmark = pytest.mark.extended
+
 SEEDS = 200
 LEAST_PASSES = 0.25
 VERDICTS: Counter[str] = Counter()

@@ -102,6 +102,7 @@ def problems(section):
     return re.findall(r"^(?:unproven|fail|refused|error).*", section, re.MULTILINE | re.IGNORECASE)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "name",
     ["setup", "before", "inside", "after", "teardown", "caught", "caught_inside", "caught_after"],

@@ -26,6 +26,8 @@ from tests.support.drills.harness import Harness, Watcher
 from tests.support.drills.kill_points import scratch
 from tests.support.drills.world_state import differences_from_initial_state
 
+pytestmark = pytest.mark.extended
+
 DRILLS: dict[str, Callable[[], tuple[Fault, ...]]] = {
     "nas-block": lambda: (fault_of("nas-block"),),
     "guest-stop": lambda: (fault_of("guest-stop"),),

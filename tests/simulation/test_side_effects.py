@@ -75,6 +75,7 @@ def harness(tmp_path, engine):
     return replace(simulated, given=replace(simulated.site, runner=Runner()))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fault", [EngineStop, EngineRestart])
 @pytest.mark.parametrize(("others", "verdict"), [([], "pass"), (["web"], "fail")])
 def test_verdict_is_decided_before_the_undo(harness, engine, fault, others, verdict):
@@ -91,6 +92,7 @@ def test_nothing_is_injected_or_started_if_a_container_stopped_after_the_plan(ha
     assert (engine.starts, harness.open()) == ([], ())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("is_restarting", "verdict"), [(False, "fail"), (True, "pass")])
 def test_target_that_needs_a_second_start_fails_unless_systemd_would_retry(
     harness, engine, is_restarting, verdict

@@ -92,6 +92,7 @@ def test_journal_html_report_and_junit_xml_mark_a_simulated_drill_as_simulated(
     assert "recovery_s" not in by_verdict["fail"]
 
 
+@pytest.mark.extended
 def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_command(
     tmp_path: Path,
 ) -> None:
@@ -108,12 +109,14 @@ def test_custom_scenarios_run_in_simulation_and_are_unproven_on_an_unsupported_c
     assert (ran.code, ran.last_line) == (1, NO_REAL_FAULT)
 
 
+@pytest.mark.extended
 def test_command_that_the_simulation_does_not_support_exits_3(tmp_path: Path) -> None:
     (tmp_path / "test_own.py").write_text(OWN)
     words = ["--simulated", RACK, "test_own.py", "-k", "unknown and pve1"]
     assert run(tmp_path, "pytest", *words).code == 3
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("words", "said"),
     [
@@ -141,6 +144,7 @@ def test_invalid_use_of_the_simulated_option_exits_2_without_running_a_drill(
     assert ran.drills == []
 
 
+@pytest.mark.extended
 def test_checks_that_need_real_hosts_are_skipped_with_the_simulated_option(tmp_path: Path) -> None:
     ran = run(tmp_path, "pytest", "--simulated", RACK, str(ROOT / "checks"), "-k", "quorum", "-rs")
     assert ran.code == 3, ran.said

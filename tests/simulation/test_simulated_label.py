@@ -25,6 +25,8 @@ from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 
 def drill(root: Path, *, simulated: bool) -> RecordedDrill:
     world = SimulatedSiteState(shared_site())

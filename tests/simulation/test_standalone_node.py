@@ -2,7 +2,11 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.support.drills.command_line import run
+
+pytestmark = pytest.mark.extended
 
 INVENTORY = """\
 site: home

@@ -46,6 +46,8 @@ from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
 from tests.support.sites.simulated import site_of, twins_of
 
+pytestmark = pytest.mark.extended
+
 SITE = shared_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)
 SCENARIO = "test_node_reboot[a1]"

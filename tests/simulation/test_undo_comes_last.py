@@ -56,6 +56,7 @@ def test_every_shipped_fault_is_audited():
     assert names <= {fault_of(family).name for family in DISRUPTIVE}
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("family", DISRUPTIVE)
 def test_only_the_end_of_the_event_precedes_the_judgement(tmp_path, family):
     harness = Harness(tmp_path, SimulatedSiteState(site_for(family)))

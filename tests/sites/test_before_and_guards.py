@@ -24,6 +24,8 @@ from tests.support.sites.k3s_site import LOGIN, ON_NODES, k3s_facts
 from tests.support.sites.precondition_cases import UPS, backup, never_down, on
 from tests.support.sites.site_loader import site_answer
 
+pytestmark = pytest.mark.extended
+
 SHARED = ("quorum", "redundancy", "busy", "storage", "ups", "guest-locks", "never-down")
 K3S = {"k3s": {"servers": [*ON_NODES], **LOGIN}}
 DEGRADED = "Personalities : [raid1]\nmd0 : active raid1 sda1[0]\n  976630464 blocks [2/1] [U_]"

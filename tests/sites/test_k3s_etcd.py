@@ -11,6 +11,8 @@ from tests.support.drills import guard_inputs
 from tests.support.sites.inventories import small_site
 from tests.support.sites.k3s_site import LOGIN, ON_NODES, k3s_facts
 
+pytestmark = pytest.mark.extended
+
 
 def blockers(before_reboot, broken, declared=tuple(ON_NODES)):
     inventory = {"k3s": {"servers": [*declared], **LOGIN}}

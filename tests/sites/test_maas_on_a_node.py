@@ -15,6 +15,8 @@ from blackstart.model.results.finding import decide
 from tests.support.sites import site_loader
 from tests.support.sites.site_checks import checked
 
+pytestmark = pytest.mark.extended
+
 
 def test_each_node_may_be_rebooted(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch

@@ -8,6 +8,8 @@ from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.icmp import IcmpProbe
 from tests.support.sites import site_loader
 
+pytestmark = pytest.mark.extended
+
 ROUTER = {"address": "192.0.2.254", "role": "host", "ssh": "none"}
 
 

@@ -156,6 +156,7 @@ CASES = {
 }
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("case", CASES)
 def test_preconditions(decide, case):
     changes, expected = CASES[case]
@@ -178,6 +179,7 @@ def test_degraded_never_down_group_blocks_once(decide):
     assert blocker.fix == "repair pihole first"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("status", "expected"),
     [("OL", {}), ("OL DISCHRG", {}), ("OB", blocks("pve1/big")), ("", unproven("pve1/big"))],

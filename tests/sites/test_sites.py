@@ -31,6 +31,7 @@ def thankful(path: Path) -> set[str]:
     return {match[1] for match in found if match}
 
 
+@pytest.mark.extended(keep=["debian-13-docker", "proxmox-9-zfs"])
 @pytest.mark.parametrize("path", site_loader.SITES, ids=lambda path: path.name)
 def test_a_healthy_site_may_be_rebooted_and_is_told_only_what_helps(
     path: Path, pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch

@@ -60,6 +60,7 @@ def test_every_check_passes_on_a_healthy_site_and_fails_on_its_broken_examples(n
     assert {verdict(EVERY[name], case) for case in red()[name]} == {"fail"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", EVERY)
 def test_every_check_is_unproven_when_a_data_source_that_it_needs_is_unreadable(name: str) -> None:
     good, fallen = less(name)
@@ -71,6 +72,7 @@ def test_every_check_is_unproven_when_a_data_source_that_it_needs_is_unreadable(
         assert "unproven" in lost
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", EVERY)
 def test_missing_input_data_never_flips_a_check_between_pass_and_fail(name: str) -> None:
     good, fallen = less(name)
@@ -84,6 +86,7 @@ def test_missing_input_data_never_flips_a_check_between_pass_and_fail(name: str)
         assert [where for where, _ in more if not where.startswith(excused)] == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", EVERY)
 def test_every_check_is_unproven_when_all_collected_data_is_missing(name: str) -> None:
     ends = {verdict(EVERY[name], blinded(case)) for case in red()[name]}

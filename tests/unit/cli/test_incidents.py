@@ -32,6 +32,7 @@ def error(*words: str) -> BlackstartError:
     return found
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "words", [("list",), ("run", "hypervisor-down"), ("score",)], ids=lambda words: words[0]
 )
@@ -58,6 +59,7 @@ def test_incidents_list_shows_which_check_or_drill_detects_every_incident() -> N
     assert all(item["drill"] is None or item["predict_only"] is None for item in found)
 
 
+@pytest.mark.extended
 def test_incidents_list_ignores_a_local_checks_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -66,6 +68,7 @@ def test_incidents_list_ignores_a_local_checks_directory(
     assert run("list", "--inventory", RACK).exit_code == 0
 
 
+@pytest.mark.extended
 def test_unknown_incident_is_a_usage_error_with_a_suggestion() -> None:
     assert "did you mean 'hypervisor-down'" in str(
         error("run", "--inventory", RACK, "hypervisor-dwn")
@@ -75,6 +78,7 @@ def test_unknown_incident_is_a_usage_error_with_a_suggestion() -> None:
     )
 
 
+@pytest.mark.extended
 def test_incidents_help_has_examples_and_exit_codes() -> None:
     said = run("--help").output
     assert "blackstart incidents run 2025-12-07-missing-efi-disk efi-file-gone" in said
@@ -82,6 +86,7 @@ def test_incidents_help_has_examples_and_exit_codes() -> None:
     assert "  blackstart rack reset\n" in run("run", "--help").output
 
 
+@pytest.mark.extended
 def test_incidents_list_without_an_inventory_shows_the_incidents_of_all_test_labs(
     tmp_path: Path,
 ) -> None:
@@ -98,6 +103,7 @@ def test_incidents_list_without_an_inventory_shows_the_incidents_of_all_test_lab
     assert "there is no incident" in str(refused)
 
 
+@pytest.mark.extended
 def test_incidents_score_command_is_unproven_when_no_incident_was_replayed(tmp_path: Path) -> None:
     done = run("score", "--inventory", RACK, "--results", str(tmp_path))
     assert done.exit_code == 3
@@ -136,6 +142,7 @@ def test_stored_incident_replay_is_scored_unless_other_code_produced_it(
     assert replays.load_outcomes((case,)) == ((), (case.id,))
 
 
+@pytest.mark.extended
 def test_incidents_score_command_lists_replays_with_unexpected_or_unproven_results(
     tmp_path: Path,
 ) -> None:
@@ -160,6 +167,7 @@ def test_incidents_score_command_lists_replays_with_unexpected_or_unproven_resul
     )
 
 
+@pytest.mark.extended
 def test_incident_replay_is_refused_when_the_running_test_lab_has_another_topology(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

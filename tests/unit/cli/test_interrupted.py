@@ -58,6 +58,7 @@ def in_memory() -> Iterator[Path]:
     shutil.rmtree(made)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("family", ["nas-block", "guest-stop", "memory", "reboot"])
 def test_first_ctrl_c_reverts_the_fault(harness: Harness, family: str) -> None:
     with pytest.raises(KeyboardInterrupt):
@@ -179,6 +180,7 @@ class EndOfDrill(Exception):
     """The drill has no line with that number."""
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("family", ["nas-block", "guest-stop", "memory", "reboot"])
 def test_ctrl_c_at_any_point_of_a_drill_leaves_no_fault_in_place(
     in_memory: Path, family: str

@@ -60,6 +60,7 @@ def test_verify_is_go_on_a_healthy_site(home: Home) -> None:
     assert any(line.startswith("downtime ") for line in rest)
 
 
+@pytest.mark.extended
 def test_verify_writes_allure_results_and_keeps_its_exit_code_when_it_cannot(home: Home) -> None:
     home.site()
     assert home.verify("--alluredir", "results").returncode == 0
@@ -68,6 +69,7 @@ def test_verify_writes_allure_results_and_keeps_its_exit_code_when_it_cannot(hom
     assert (done.returncode, "cannot write the Allure results" in done.stderr) == (0, True)
 
 
+@pytest.mark.extended
 def test_explain_command_without_an_inventory_uses_the_site_of_the_last_verify(home: Home) -> None:
     home.site()
     home.verify()
@@ -75,6 +77,7 @@ def test_explain_command_without_an_inventory_uses_the_site_of_the_last_verify(h
     assert explained[-2:] == ["site      lab", "next      blackstart verify --inventory lab.yaml"]
 
 
+@pytest.mark.extended
 def test_checks_directory_of_a_source_checkout_does_not_count_as_user_checks(home: Home) -> None:
     home.path.joinpath("blackstart").mkdir()
     home.path.joinpath("blackstart/checks").symlink_to("../checks")
@@ -82,6 +85,7 @@ def test_checks_directory_of_a_source_checkout_does_not_count_as_user_checks(hom
         assert own_checks(checks_directory(CHECKS)) is None
 
 
+@pytest.mark.extended
 def test_go_verdict_says_that_a_vm_copy_of_the_host_was_booted(home: Home) -> None:
     home.site()
     booted = TwinResults(lines=("a twin of a1 was booted",), booted=True)
@@ -94,6 +98,7 @@ def test_go_verdict_says_that_a_vm_copy_of_the_host_was_booted(home: Home) -> No
     assert "--twin" not in "".join(rest)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("arguments", "upgrade"),
     [
@@ -133,6 +138,7 @@ def host_boots():
 """
 
 
+@pytest.mark.extended
 def test_go_verdict_lists_services_whose_config_files_changed_after_they_started(
     home: Home,
 ) -> None:
@@ -153,6 +159,7 @@ def test_go_verdict_lists_services_whose_config_files_changed_after_they_started
     }
 
 
+@pytest.mark.extended
 def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
     home.site()
     harness = Harness(home.path / "reports", SimulatedSiteState(small_site()))
@@ -166,6 +173,7 @@ def test_verify_forecasts_downtime_from_earlier_drills(home: Home) -> None:
     assert {"node/a1", "dns/dns1", "service/web"} <= {it["subject"] for it in returns if it["back"]}
 
 
+@pytest.mark.extended
 def test_crash_in_the_downtime_forecast_does_not_change_the_verify_verdict(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
@@ -205,6 +213,7 @@ def test_verify_json_contains_the_decision_and_finding_details(home: Home) -> No
     assert wrong["evidence"]
 
 
+@pytest.mark.extended
 def test_unreadable_guest_makes_verify_unproven_only_for_a_reboot_of_its_own_node(
     home: Home,
 ) -> None:
@@ -214,6 +223,7 @@ def test_unreadable_guest_makes_verify_unproven_only_for_a_reboot_of_its_own_nod
     assert home.verify("--before", "reboot:a2").returncode == 0
 
 
+@pytest.mark.extended
 def test_verify_reports_findings_that_are_new_since_the_last_run(home: Home) -> None:
     home.site()
     assert "first run" in home.verify().stdout
@@ -224,6 +234,7 @@ def test_verify_reports_findings_that_are_new_since_the_last_run(home: Home) -> 
     assert (home.path / "reports/verify/history/lab.json").exists()
 
 
+@pytest.mark.extended
 def test_verify_lists_an_accepted_failure_and_fails_again_once_the_acceptance_expires(
     home: Home,
 ) -> None:
@@ -242,6 +253,7 @@ def test_verify_lists_an_accepted_failure_and_fails_again_once_the_acceptance_ex
     assert "acceptance_has_not_expired [box]" in late.stdout
 
 
+@pytest.mark.extended
 def test_verify_prints_a_problem_past_its_due_date_as_overdue_until_its_check_passes(
     home: Home,
 ) -> None:
@@ -297,6 +309,7 @@ def test_verify_is_unproven_when_a_check_crashes(home: Home) -> None:
     assert "own [lab]: the check crashed: ZeroDivisionError" in done.stdout
 
 
+@pytest.mark.extended
 def test_verify_is_unproven_when_pytest_exits_early(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_an_early_one.py").write_text(
@@ -309,6 +322,7 @@ def test_verify_is_unproven_when_pytest_exits_early(home: Home) -> None:
     )
 
 
+@pytest.mark.extended
 def test_verify_is_unproven_when_checks_are_deselected(
     home: Home, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -318,6 +332,7 @@ def test_verify_is_unproven_when_checks_are_deselected(
     assert (done.returncode, "deselected" in done.stderr) == (3, True), done.stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"findings": 1}'])
 def test_explain_command_exits_2_for_a_damaged_verify_result_file(home: Home, text: str) -> None:
     kept = home.path / "reports/verify/lab.json"
@@ -329,6 +344,7 @@ def test_explain_command_exits_2_for_a_damaged_verify_result_file(home: Home, te
     assert done.stderr.endswith("; delete it and verify again\n")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("words", "said"),
     [
@@ -344,6 +360,7 @@ def test_verify_before_option_with_an_unknown_node_or_operation_is_a_usage_error
     assert (done.returncode, said in done.stderr) == (2, True)
 
 
+@pytest.mark.extended
 def test_check_declared_not_applicable_is_shown_and_does_not_block(home: Home) -> None:
     entry = {
         "check": "guest_starts_with_its_node",
@@ -358,6 +375,7 @@ def test_check_declared_not_applicable_is_shown_and_does_not_block(home: Home) -
     assert line in done.stdout.splitlines()
 
 
+@pytest.mark.extended
 def test_local_checks_directory_is_used_when_it_exists_and_the_built_in_one_otherwise(
     tmp_path: Path,
 ) -> None:
@@ -367,6 +385,7 @@ def test_local_checks_directory_is_used_when_it_exists_and_the_built_in_one_othe
     assert checks_directory((own, *CHECKS[1:])) == own
 
 
+@pytest.mark.extended
 def test_verify_still_runs_built_in_checks_when_user_checks_have_the_same_names(home: Home) -> None:
     """Neither a check in a file of the same name, nor an old copy, nor settings of pytest."""
     home.path.joinpath("checks/test_last_boot.py").write_text(OWN)
@@ -384,6 +403,7 @@ def test_verify_still_runs_built_in_checks_when_user_checks_have_the_same_names(
     assert document["own_checks"] is None
 
 
+@pytest.mark.extended
 def test_verify_says_that_user_checks_ran_and_names_those_that_duplicate_built_in_ones() -> None:
     shipped = Finding(
         check="starts",
@@ -404,6 +424,7 @@ def test_verify_says_that_user_checks_ran_and_names_those_that_duplicate_built_i
     )
 
 
+@pytest.mark.extended
 def test_verify_with_only_user_checks_is_unproven_even_when_they_pass(home: Home) -> None:
     own = home.path / "checks"
     own.joinpath("test_guest_boot.py").unlink()
@@ -425,6 +446,7 @@ def test_verify_with_only_user_checks_is_unproven_even_when_they_pass(home: Home
     assert not home.path.joinpath("reports/verify/lab.json").exists(), "the site's own decision"
 
 
+@pytest.mark.extended
 def test_verify_only_own_option_is_a_usage_error_when_there_are_no_user_checks(home: Home) -> None:
     shutil.rmtree(home.path / "checks")
     home.site()
@@ -445,6 +467,7 @@ def test_verify_runs_a_user_test_without_the_check_marker_and_reports_its_failur
     assert "#1 the_lamp_is_on [lab]: it is off" in done.stdout
 
 
+@pytest.mark.extended
 def test_verify_names_a_check_file_that_fails_to_import_together_with_the_error(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text("import pytest\nimport no_such_module\n")
@@ -459,10 +482,12 @@ def test_verify_names_a_check_file_that_fails_to_import_together_with_the_error(
     )
 
 
+@pytest.mark.extended
 def test_built_in_checks_directory_does_not_count_as_user_checks() -> None:
     assert [own_checks(directory) for directory in CHECKS[1:]] == [None]
 
 
+@pytest.mark.extended
 def test_checks_directory_in_the_package_is_a_link_to_the_one_in_the_repository() -> None:
     """The package links to them, and the wheel has what the link leads to."""
     assert CHECKS[1].resolve() == ROOT / "checks"
@@ -487,6 +512,7 @@ def test_installed_package_runs_its_checks_without_a_checkout(home: Home, tmp_pa
     assert "\nchecks " not in done.stdout
 
 
+@pytest.mark.extended
 def test_missing_checks_directory_is_a_usage_error(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="no checks/ directory was found"):
         checks_directory((tmp_path / "checks", tmp_path / "elsewhere"))
@@ -503,6 +529,7 @@ def site(inventory):
 """
 
 
+@pytest.mark.extended
 def test_setup_error_shared_by_all_checks_is_printed_once(home: Home) -> None:
     home.site()
     with home.path.joinpath("conftest.py").open("a") as conftest:
@@ -514,6 +541,7 @@ def test_setup_error_shared_by_all_checks_is_printed_once(home: Home) -> None:
     )
 
 
+@pytest.mark.extended
 def test_setup_errors_are_deduplicated_for_test_names_of_any_length() -> None:
     """pytest fills up to the width of the screen, so that a long name leaves a single line."""
     names = ["test_short", "test_somebody_can_log_in_when_a_mount_fails[store-local]"]
@@ -522,6 +550,7 @@ def test_setup_errors_are_deduplicated_for_test_names_of_any_length() -> None:
     assert _setup_errors(f"{said}\n=== short test summary info ===") == "wrong; do this\nand that"
 
 
+@pytest.mark.extended
 def test_verify_with_json_on_stdout_prints_its_summary_on_stderr(home: Home) -> None:
     home.site()
     done = home.verify("--json", "-")
@@ -530,6 +559,7 @@ def test_verify_with_json_on_stdout_prints_its_summary_on_stderr(home: Home) -> 
     assert not home.path.joinpath("-").exists()
 
 
+@pytest.mark.extended
 def test_verify_writes_json_even_when_the_reports_directory_is_unusable(home: Home) -> None:
     home.site()
     home.path.joinpath("reports").write_text("a file, where a directory is to be made")
@@ -539,6 +569,7 @@ def test_verify_writes_json_even_when_the_reports_directory_is_unusable(home: Ho
     assert document["findings"][0]["check"] == "record_is_readable"
 
 
+@pytest.mark.extended
 def test_verify_saves_its_result_when_the_json_file_is_unwritable(home: Home) -> None:
     home.site()
     done = home.verify("--json", "missing/out.json")
@@ -546,6 +577,7 @@ def test_verify_saves_its_result_when_the_json_file_is_unwritable(home: Home) ->
     assert home.path.joinpath("reports/verify/lab.json").exists()
 
 
+@pytest.mark.extended
 def test_verify_saves_its_result_when_stdout_is_a_closed_pipe(home: Home) -> None:
     home.site("not_onboot=frozenset({'box'})")
     reading, writing = os.pipe()
@@ -568,6 +600,7 @@ def test_votes(hypervisor):
 """
 
 
+@pytest.mark.extended
 def test_verify_suggests_checking_a_single_reboot_when_only_a_cold_start_would_fail(
     home: Home,
 ) -> None:
@@ -588,6 +621,7 @@ def test_what_is_due(pending_upgrades):
 """
 
 
+@pytest.mark.extended
 def test_pending_package_upgrades_are_checked_before_an_upgrade_but_not_after_it(
     home: Home,
 ) -> None:
@@ -609,6 +643,7 @@ def test_own():
 """
 
 
+@pytest.mark.extended
 def test_user_check_run_from_another_directory_fails_on_an_item_that_was_not_accepted(
     home: Home, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -84,6 +84,7 @@ def verdicts(home: Home, *words: str) -> tuple[int, dict[tuple[str, str], str], 
     return done.returncode, found, done.stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("settings", "own"),
     [
@@ -103,6 +104,7 @@ def test_built_in_and_user_checks_both_run_despite_custom_pytest_collection_sett
     assert "unproven" not in found.values()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("how", SUPPRESSING)
 def test_verify_is_unproven_when_a_user_hook_keeps_a_built_in_check_from_running(home, how):
     with_hooks(home, SUPPRESSING[how])
@@ -112,6 +114,7 @@ def test_verify_is_unproven_when_a_user_hook_keeps_a_built_in_check_from_running
     assert "kept shipped checks from running" in output
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", HIDING)
 def test_user_pytest_hook_cannot_turn_a_failing_built_in_check_into_a_pass(home, how):
     with_hooks(home, HIDING[how])
@@ -119,6 +122,7 @@ def test_user_pytest_hook_cannot_turn_a_failing_built_in_check_into_a_pass(home,
     assert (code, found[STAYS_OFF, "box"]) == (1, "fail")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "options", ["-k own", "--co", "--setup-only", "-p no:blackstart-own", "-p no:blackstart"]
 )
@@ -142,6 +146,7 @@ def test_verify_runs_no_scenario(home):
     assert not (home.path / "touched").exists()
 
 
+@pytest.mark.extended
 def test_syntax_error_in_a_user_check_exits_2_despite_continue_on_collection_errors(home):
     (home.path / "pytest.ini").write_text("[pytest]\naddopts = --continue-on-collection-errors\n")
     (home.path / "checks/test_typo.py").write_text("def test_own(:\n")
@@ -149,6 +154,7 @@ def test_syntax_error_in_a_user_check_exits_2_despite_continue_on_collection_err
     assert (done.returncode, "test_typo.py:1" in done.stderr) == (2, True)
 
 
+@pytest.mark.extended
 def test_plain_pytest_is_unproven_when_a_hook_removes_shipped_checks(home, pytester):
     with_hooks(home, SUPPRESSING["removes all"])
     with pytest.MonkeyPatch.context() as patch:
@@ -171,6 +177,7 @@ def test_python_files_in_the_working_directory_do_not_shadow_modules_that_verify
     assert (done.returncode, "helped" in done.stdout) == (1, False), done.stdout + done.stderr
 
 
+@pytest.mark.extended
 def test_slow_verify_prints_the_name_of_the_running_check_on_stderr(home, monkeypatch):
     monkeypatch.setattr(progress, "LINE_S", 0.05)
     (home.path / "checks/test_slow.py").write_text("import time\ndef test_slow(): time.sleep(1)\n")

@@ -53,6 +53,7 @@ KEPT = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("with_allure", [True, False])
 def test_annotations_outlive_the_next_run_without_their_secrets(tmp_path, with_allure):
     project = OwnerProject(tmp_path)

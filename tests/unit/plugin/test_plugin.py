@@ -18,6 +18,7 @@ from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
 
 
+@pytest.mark.extended
 def test_good_is_0_on_every_willing_node(pytester: pytest.Pytester) -> None:
     result = run(pytester, "--arm", "lab", start=inline_pytest.run_apart)
     result.assert_outcomes(passed=4)
@@ -25,6 +26,7 @@ def test_good_is_0_on_every_willing_node(pytester: pytest.Pytester) -> None:
     assert len(list(pytester.path.glob("reports/drills/*/summary.json"))) == 4
 
 
+@pytest.mark.extended
 def test_a_tour_is_one_drill_a_fault_on_different_nodes(pytester: pytest.Pytester) -> None:
     result = run(pytester, "--arm", "lab", "--tour", "-v")
     result.assert_outcomes(passed=2)
@@ -42,6 +44,7 @@ def test_fail_is_1_and_outranks_unproven(pytester: pytest.Pytester) -> None:
     result.stdout.fnmatch_lines(["*guests-boot?*box*"])
 
 
+@pytest.mark.extended
 def test_junit_xml_has_each_verdict_and_its_drill(pytester: pytest.Pytester) -> None:
     lies = "power_swallowed=True, never_returns=frozenset({'box'})"
     run(pytester, "--arm", "lab", *CUT_THEN_REBOOT, "--junitxml=out.xml", lies=lies)
@@ -52,6 +55,7 @@ def test_junit_xml_has_each_verdict_and_its_drill(pytester: pytest.Pytester) -> 
     assert {item["drill"] for item in told} == made
 
 
+@pytest.mark.extended
 def test_a_fault_that_did_not_bite_is_3(pytester: pytest.Pytester) -> None:
     result = run(pytester, "--arm", "lab", "-k", "cut and a1", lies="power_swallowed=True")
     assert result.ret == 3
@@ -63,6 +67,7 @@ def test_a_refusal_is_3(pytester: pytest.Pytester) -> None:
     result.stdout.fnmatch_lines(["*add --arm lab*"])
 
 
+@pytest.mark.extended
 def test_a_tour_takes_the_first_scenario_of_a_fault_only(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(test_twice=SERVING.format(serving="corosync"))
     both = ("test_scenarios.py", "test_twice.py")
@@ -95,6 +100,7 @@ def serving(pytester: pytest.Pytester, kind: str, inventory: str | None = None) 
     return run(pytester, "test_serving.py", "--arm", "lab", "-rs", inventory=inventory)
 
 
+@pytest.mark.extended
 def test_only_what_serves_the_kind_is_drilled(pytester: pytest.Pytester) -> None:
     serving(pytester, "corosync").assert_outcomes(passed=2)
 
@@ -133,6 +139,7 @@ def test_an_unknown_kind_of_service_is_2(pytester: pytest.Pytester) -> None:
     result.stdout.fnmatch_lines(["*serving='tea'*"])
 
 
+@pytest.mark.extended
 def test_a_guard_is_waived_by_name_with_a_reason_in_the_journal(pytester: pytest.Pytester) -> None:
     lies = "votes=2"
     assert run(pytester, "--arm", "lab", "-k", "reboot and a1", lies=lies).ret == 3
@@ -144,6 +151,7 @@ def test_a_guard_is_waived_by_name_with_a_reason_in_the_journal(pytester: pytest
     assert '"waived": "ticket 12"' in journals[-1].read_text()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("given", ["quorum", "quorum=", "nonsense=because", "armed=because"])
 def test_a_waiver_that_cannot_be_is_2(pytester: pytest.Pytester, given: str) -> None:
     result = run(pytester, "--arm", "lab", "--waive", given, start=inline_pytest.run_forked)
@@ -151,6 +159,7 @@ def test_a_waiver_that_cannot_be_is_2(pytester: pytest.Pytester, given: str) -> 
     result.stderr.fnmatch_lines([f"*guard '{given.partition('=')[0]}'*"])
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("hangup")
 @pytest.mark.parametrize("sign", ["SIGINT", "SIGTERM", "SIGHUP"])
 def test_a_signal_puts_everything_back_first(pytester: pytest.Pytester, sign: str) -> None:
@@ -179,6 +188,7 @@ def test_reboot(drill, node):
     assert '"verdict": "unproven"' in steps
 
 
+@pytest.mark.extended
 def test_a_drill_bounds_itself(pytester: pytest.Pytester) -> None:
     """Whoever bounds all tests must not leave a fault half way: budgets are minutes long."""
     words = ("--arm", "lab", "-k", "reboot and a1", "--timeout", "0.1")
@@ -210,6 +220,7 @@ def test_a_reference_to_nothing_is_2(pytester: pytest.Pytester) -> None:
     result.stdout.fnmatch_lines(["*key; create the file, or correct the path"])
 
 
+@pytest.mark.extended
 def test_a_node_of_the_sites_own_name_consents_for_itself(pytester: pytest.Pytester) -> None:
     text = inventory_text().replace('"site": "lab"', '"site": "a1"')
     document = json.loads(text)
@@ -243,6 +254,7 @@ def reported(pytester: pytest.Pytester, body: str) -> pytest.RunResult:
     return run(pytester, "test_reported.py", start=inline_pytest.run_forked)
 
 
+@pytest.mark.extended
 def test_our_own_errors_need_no_source_to_be_told(pytester: pytest.Pytester) -> None:
     """CPython 3.11 fails to parse it while another thread formats a traceback, as paramiko's do."""
     body = """ast.parse = broken
@@ -265,6 +277,7 @@ def test_a_report_shows_no_secret(pytester: pytest.Pytester) -> None:
     result.stdout.no_fnmatch_line("*hunter2222*")
 
 
+@pytest.mark.extended
 def test_what_a_library_warns_of_is_no_verdict(pytester: pytest.Pytester) -> None:
     """A socket that ssl loses when its peer resets it is not the site's fault."""
     pytester.makeini("[pytest]\nfilterwarnings = error::ResourceWarning")
@@ -287,6 +300,7 @@ def test_no_willing_target_is_unproven(pytester: pytest.Pytester) -> None:
 CPU_LOAD = ROOT / "scenarios/test_cpu_load.py"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("chosen", "code"), [("busy or test_reboot[a1]", 0), ("busy", 3)])
 def test_an_optional_drill_without_consent_is_left_out(
     chosen: str, code: int, pytester: pytest.Pytester
@@ -364,6 +378,7 @@ def connect_to_a_slow_site(pytestconfig, inventory, monkeypatch):
 """
 
 
+@pytest.mark.extended
 def test_slow_host_is_reported_once_for_all_drills(pytester):
     pytester.makepyfile(test_slow=SERVING.format(serving="corosync") + SLOW_SITE)
     result = run(pytester, "test_slow.py", "--arm", "lab")

@@ -24,6 +24,8 @@ from tests.support.drills.owner_project import STATUSES, OwnerProject
 from tests.support.reports.page_text import latest_run_of, service_states, survival_cells
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 SCENARIOS = """
 def reach(point):
     is_chosen = os.environ["PYTEST_CURRENT_TEST"].startswith(os.environ["TEST"])

@@ -52,6 +52,7 @@ def pytest_runtest_logreport(report):
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("plugin", "phase"), [*((name, "call") for name in PLUGINS), ("unknown", "teardown")]
 )

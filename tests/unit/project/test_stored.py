@@ -31,6 +31,8 @@ from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT, SHARED
 
+pytestmark = pytest.mark.extended
+
 RELEASED = ROOT / "tests/released"
 OF_FORMAT_2 = SHARED / "released/be501edc"
 RELEASED_TESTS = {

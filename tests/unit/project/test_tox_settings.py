@@ -30,6 +30,16 @@ def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
         assert suite in settings["testenv:release"]["commands"]
 
 
+def test_release_environment_runs_the_fast_and_the_extended_suite() -> None:
+    settings = ConfigParser(interpolation=None)
+    settings.read(ROOT / "tox.ini")
+    assert "--suite=extended" in settings["parallel"]["extended"]
+    assert "{[parallel]directories}" in settings["parallel"]["extended"]
+    assert "{[parallel]directories}" in settings["testenv:test"]["commands"]
+    assert "{[testenv:test]commands}" in settings["testenv:release"]["commands"]
+    assert "{[parallel]extended}" in settings["testenv:release"]["commands"]
+
+
 def test_release_environment_runs_all_fixes_once() -> None:
     settings = ConfigParser(interpolation=None)
     settings.read(ROOT / "tox.ini")
@@ -47,7 +57,7 @@ def test_each_pattern_of_the_mutation_scope_matches_a_file() -> None:
     assert [pattern for pattern in patterns if not any(ROOT.glob(pattern))] == []
 
 
-@pytest.mark.parametrize("name", ["demo", "test"])
+@pytest.mark.parametrize("name", ["demo -- --quick", "test"])
 def test_readme_has_the_commands_that_ci_runs(name: str) -> None:
     command = rf"^    python3 .* && \.venv/bin/tox -q?e {name}$"
     assert re.search(command, (ROOT / "README.md").read_text(), re.MULTILINE)
@@ -59,8 +69,9 @@ def test_machine_tests_are_integration_tests() -> None:
 
 
 def collected(*options: str) -> set[str]:
-    """Return the test IDs that pytest selects from a fast, a mixed and an integration file."""
+    """Return the test IDs that pytest selects from files of each suite and from mixed files."""
     names = ("test_pace", "runtime/test_installation", "drivers/test_ipmi")
+    names += ("predict/graph/test_properties",)
     words = ["--collect-only", "-q", "-pno:hypothesispytest", "-pno:cacheprovider", *options]
     words += [f"tests/unit/{name}.py" for name in names]
     command = [preloaded.executable(), "-m", "pytest", *words]
@@ -68,10 +79,11 @@ def collected(*options: str) -> set[str]:
     return {line for line in output.splitlines() if "::" in line}
 
 
+@pytest.mark.extended
 def test_each_test_is_in_exactly_one_suite() -> None:
     fast, integration = collected("--suite=fast"), collected("--suite=integration")
-    assert fast | integration == collected()
-    assert not fast & integration
+    extended = collected("--suite=extended")
+    assert sorted([*fast, *extended, *integration]) == sorted(collected())
     assert {Path(it.partition("::")[0]).stem for it in fast} == {"test_pace", "test_installation"}
     assert len([it for it in integration if "test_installation" in it]) == 1
 

@@ -127,6 +127,7 @@ def test_overview_page_is_written_before_allure_runs(
     assert "PASS</span> 1 drill: 1 passed" in (tmp_path / "html" / "index.html").read_text()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("index", [None, "<html>a page of mine"])
 @pytest.mark.usefixtures("without_pictures")
 def test_report_does_not_overwrite_a_directory_with_unrelated_files(
@@ -143,6 +144,7 @@ def test_report_does_not_overwrite_a_directory_with_unrelated_files(
     assert (home / "photo.jpg").read_text() == "mine"
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("without_pictures")
 def test_report_directory_from_an_earlier_version_is_overwritten(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -277,6 +279,7 @@ def offline(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return calls
 
 
+@pytest.mark.extended
 def test_failed_allure_download_after_drills_is_not_retried_and_is_noted_in_the_report(
     tmp_path: Path, offline: Path
 ) -> None:
@@ -292,6 +295,7 @@ def test_failed_allure_download_after_drills_is_not_retried_and_is_noted_in_the_
     assert offline.read_text() == "\n\n"
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("offline")
 def test_allure_results_are_not_prepared_if_allure_cannot_be_installed(tmp_path: Path) -> None:
     before = sorted((tmp_path / "drills").rglob("*"))
@@ -299,6 +303,7 @@ def test_allure_results_are_not_prepared_if_allure_cannot_be_installed(tmp_path:
     assert sorted((tmp_path / "drills").rglob("*")) == before
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("offline")
 @pytest.mark.parametrize("simulated", [True, False])
 def test_earlier_allure_page_is_kept_when_allure_is_unavailable(

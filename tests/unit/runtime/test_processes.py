@@ -15,6 +15,8 @@ from blackstart.runtime.invocation import module_command
 from tests.support.drills.plugin_runner import inventory_text
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 TIMEOUT_S = 200.0
 ENVIRONMENT = {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
 PARENT = """

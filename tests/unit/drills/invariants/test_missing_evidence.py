@@ -156,6 +156,7 @@ def verdicts(invariant: Invariant, evidence: DrillEvidence) -> dict[str, Verdict
     return {item.target: item.verdict for item in invariant.judge(evidence)}
 
 
+@pytest.mark.extended
 @settings(deadline=None, max_examples=400)
 @given(drills(), st.lists(loss(), min_size=1, max_size=3))
 @example(good(), [])

@@ -395,6 +395,7 @@ def history(seed: int, drift=0.0, spread=0.04, stalls=0.04, kinds=BOOTS):
     return scored[1:]
 
 
+@pytest.mark.extended
 def test_forecast_ranges_contain_nine_in_ten_recoveries_and_too_narrow_ones_are_flagged():
     histories = [history(seed, drift) for seed, drift in enumerate([0.0, 0.01, -0.01] * 2)]
     scores = [[score(*pair) for pair in one] for one in histories]
@@ -407,6 +408,7 @@ def test_forecast_ranges_contain_nine_in_ten_recoveries_and_too_narrow_ones_are_
         assert summarise_accuracy(score(narrowed(made, 8), seen) for made, seen in one).too_narrow
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kinds", [BOOTS, AS_ON_THE_RACK], ids=["boots", "as on the rack"])
 @pytest.mark.parametrize(("spread", "width"), [(0.01, 1 / 3), (0.25, 1.6)])
 def test_forecast_range_is_narrow_for_steady_boot_times_and_wide_for_erratic_ones(

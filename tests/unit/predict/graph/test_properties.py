@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from graphlib import TopologicalSorter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -22,6 +23,8 @@ from tests.support.sites.graph_sites import (
     with_fstab,
     with_guest,
 )
+
+pytestmark = pytest.mark.extended
 
 OPTIONS = st.sampled_from(["_netdev", "_netdev,nofail", "noauto", "bg", "x-systemd.automount"])
 SERVERS = st.sampled_from([NAS, NAS_NAME, "nas1", "10.0.0.50", "192.0.2.99"])

@@ -118,6 +118,7 @@ def test_power_forecast_finds_a_host_that_stays_off_only_after_a_second_mains_fa
     assert [it.what for it in ahead.shortest.history].count("mains-fail") == 2
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("wrong", [65535, -1, 0, None, float("nan"), UNSEEN], ids=repr)
 @pytest.mark.parametrize("field", ["runtime_s", "low_s", "off_delay_s"])
 def test_implausible_ups_value_makes_the_power_forecast_unproven(field: str, wrong: Any) -> None:
@@ -161,6 +162,7 @@ def _hide(setup: PowerSetup, dice: Random) -> PowerSetup:
     return PowerSetup.model_validate(data)
 
 
+@pytest.mark.extended
 def test_suggested_fixes_keep_hosts_from_staying_off_in_random_power_outages() -> None:
     fixes = 0
     for seed in range(1000):
@@ -177,6 +179,7 @@ def test_suggested_fixes_keep_hosts_from_staying_off_in_random_power_outages() -
     assert fixes > 500
 
 
+@pytest.mark.extended
 def test_outage_results_proven_with_partial_settings_match_those_with_all_settings() -> None:
     told = 0
     for seed in range(200):
@@ -190,6 +193,7 @@ def test_outage_results_proven_with_partial_settings_match_those_with_all_settin
     assert told > 400
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("seed", range(18))
 def test_power_forecast_agrees_with_step_by_step_outage_simulation_on_random_sites(
     seed: int,

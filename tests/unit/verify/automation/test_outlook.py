@@ -93,6 +93,7 @@ def obstacles(*words, due=NOW):
     return [obstacle.text for obstacle in read_outlook(schedule(*words), due).obstacles]
 
 
+@pytest.mark.extended
 def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_remedies():
     record_drills("test_node_reboot[box]", "reboot", 2)
     consent, practised = obstacles("-k", "test_node_reboot[box]", due=NOW + timedelta(days=8))
@@ -114,6 +115,7 @@ def add_node(name, **fields):
     Path("lab.yaml").write_text(json.dumps(inventory))
 
 
+@pytest.mark.extended
 def test_refusal_that_follows_from_the_inventory_comes_before_the_missing_passes():
     ssh = {"user": "root", "jump": [{"address": "127.0.0.9"}]}
     add_node("inner", address="127.0.0.10", role="host", ssh=ssh)
@@ -122,6 +124,7 @@ def test_refusal_that_follows_from_the_inventory_comes_before_the_missing_passes
     assert practised.startswith("practised, once the other obstacles are removed")
 
 
+@pytest.mark.extended
 def test_latest_refusal_is_quoted_if_its_guard_cannot_be_checked_ahead():
     scenario = "test_node_reboot[box]"
     record_drills(scenario, "reboot", 3)
@@ -136,6 +139,7 @@ def test_latest_refusal_is_quoted_if_its_guard_cannot_be_checked_ahead():
     assert note.endswith("again: storage: md0 is degraded")
 
 
+@pytest.mark.extended
 def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_code():
     Path("test_mine.py").write_text(SCENARIO)
     record_drills("test_own", "cpu-load", 3, values={"duration": 90}, defaults={"duration": 60})
@@ -145,6 +149,7 @@ def test_own_scenario_is_judged_at_the_scheduled_strength_without_running_its_co
     assert not Path("touched").exists()
 
 
+@pytest.mark.extended
 def test_limit_of_the_consent_is_checked_against_the_recorded_plan():
     Path("test_mine.py").write_text(SCENARIO.replace("cpu-load", "memory"))
     record_drills("test_own", "memory", 3, undo=(StartGuestStep(vmid=101, tool="qm"),))
@@ -152,6 +157,7 @@ def test_limit_of_the_consent_is_checked_against_the_recorded_plan():
     assert "max_share: 100%" in refusal
 
 
+@pytest.mark.extended
 def test_no_other_test_loop_runs_a_scenario():
     Path("mine/deep").mkdir(parents=True)
     Path("mine/deep/test_mine.py").write_text(SCENARIO)
@@ -166,6 +172,7 @@ def test_no_other_test_loop_runs_a_scenario():
     assert not Path("touched").exists()
 
 
+@pytest.mark.extended
 def test_drill_that_is_selected_by_its_file_name_is_named():
     Path("test_mine.py").write_text(SCENARIO + SCENARIO.replace("test_own", "test_mine"))
     outlook = read_outlook(schedule("test_mine.py", "-k", "test_mine"), NOW)
@@ -176,23 +183,27 @@ def test_drill_that_is_selected_by_its_file_name_is_named():
     assert len(outlook.obstacles) == 2, "both stay selected"
 
 
+@pytest.mark.extended
 def test_schedule_that_cannot_start_any_drill_is_an_obstacle():
     assert obstacles("-k", "renamed") == ["its arguments select no drill that can run here"]
     Path("lab.yaml").unlink()
     assert "lab.yaml" in obstacles()[0]
 
 
+@pytest.mark.extended
 def test_outlook_is_unproven_during_a_drill():
     with hold_site_lock("lab", "test", SystemClock(), lease_directory()), pytest.raises(Unproven):
         obstacles()
 
 
+@pytest.mark.extended
 def test_next_drill_is_the_first_after_a_pause(monkeypatch):
     monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after + timedelta(hours=3))
     due = next_drill_time(schedule(pauses=[SchedulePause.parse("2000-01-01..2099-01-06")]))
     assert f"{due:%F}" == "2099-01-07"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("ci", "terminal", "expected"),
     [("true", "missing", True), ("true", os.devnull, False), ("", "missing", False)],
@@ -207,6 +218,7 @@ def test_only_a_run_with_ci_set_and_no_terminal_is_a_ci_job(
     assert is_ci_job() is expected
 
 
+@pytest.mark.extended
 def test_logout_warning_is_only_for_a_user_without_lingering(monkeypatch, tmp_path):
     monkeypatch.setattr(os, "geteuid", lambda: pwd.getpwnam("nobody").pw_uid)
     monkeypatch.setattr(systemd, "LINGER_DIRECTORY", tmp_path)

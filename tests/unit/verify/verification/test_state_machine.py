@@ -5,11 +5,14 @@ from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import HealthCheck, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from tests.support.verify.scripted_host import UNITS, scripted_home
+
+pytestmark = pytest.mark.extended
 
 WORDS = {0: "go", 1: "no-go", 3: "unproven"}
 units = st.sampled_from(UNITS)

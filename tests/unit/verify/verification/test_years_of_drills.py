@@ -4,6 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
@@ -11,6 +12,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from blackstart.model.results.finding import CAME_BACK
 from tests.support.verify.scripted_host import UNITS
 from tests.unit.verify.verification.scheduled_host import LINKS, Calendar, drilled_home
+
+pytestmark = pytest.mark.extended
 
 units = st.sampled_from(UNITS)
 drifts = st.dictionaries(units, st.sampled_from(["disabled", "broken"]))
