@@ -72,6 +72,10 @@ def _has_own_tests(arguments: Sequence[str]) -> bool:
     """Return whether the working directory has the user's tests, or the arguments name some."""
     named = (Path(it.partition("::")[0]) for it in arguments if not it.startswith("-"))
     return any(Path(name).is_dir() for name in OWN_DIRECTORIES) or any(
-        (path.suffix == ".py" or path.is_dir()) and not path.absolute().is_relative_to(PACKAGE)
-        for path in named
+        _is_test_path(path) and not path.absolute().is_relative_to(PACKAGE) for path in named
     )
+
+
+def _is_test_path(path: Path) -> bool:
+    """Tell a path from the value of an option, such as ``python_files=test_*.py``."""
+    return path.is_dir() or (path.suffix == ".py" and path.is_file())

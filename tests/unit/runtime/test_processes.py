@@ -128,6 +128,23 @@ def test_child_flushes_the_users_files_and_logs_at_exit(tmp_path: Path, prepare:
     assert (tmp_path / "parent.txt").read_text() == "once"
 
 
+REPORT_FROZEN = """
+import atexit, gc
+atexit.register(lambda: print("frozen:", gc.get_freeze_count() > 0))
+command += ["--collect-only", "-o", "python_files=test_*.py", {arguments}]
+"""
+
+
+@pytest.mark.parametrize(("arguments", "is_frozen"), [("", True), ("'mine.py'", False)])
+def test_child_collects_garbage_at_exit_only_after_running_the_users_files(
+    tmp_path: Path, arguments: str, is_frozen: bool
+) -> None:
+    (tmp_path / "mine.py").touch()
+    result = run_parent(tmp_path, REPORT_FROZEN.format(arguments=arguments))
+    assert result.stdout.count("frozen:") == 2, result.stdout + result.stderr
+    assert result.stdout.split("frozen: ")[1].startswith(str(is_frozen))
+
+
 TIME_OUT = """
 child = processes.start_process(command, os.environ)
 Path("started").read_text()
