@@ -1,7 +1,5 @@
 """Changes to a host that several faults share; the others are defined next to their fault."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Literal
 

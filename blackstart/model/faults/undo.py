@@ -4,8 +4,6 @@ They are stored in the journal, and run by the dead-man timer on the target and 
 Every command is idempotent, and undoes only blackstart's own change.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """Whether a host can still be reached after a reboot: its ssh login and its firewall."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

@@ -3,8 +3,6 @@
 Only checks read these facts; drills do not compare them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Containers of one Docker engine, and the Compose definitions that would recreate them."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping
 from typing import Literal

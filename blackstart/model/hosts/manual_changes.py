@@ -1,7 +1,5 @@
 """State that was set up manually on a running host, and that a reboot may lose."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

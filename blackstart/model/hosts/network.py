@@ -1,7 +1,5 @@
 """Network of one host: the configuration for the next boot, and the present state."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.located import FileLocation

@@ -1,7 +1,5 @@
 """Records of the files that are open for writing on NFS and SMB shares."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

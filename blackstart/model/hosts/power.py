@@ -1,7 +1,5 @@
 """How one host reacts to a power failure: its UPS software, and the machines that it wakes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Literal

@@ -4,8 +4,6 @@ A consumer or provider is a unit, or ``container KEY``. ``NETWORK`` and ``NAMES`
 that no single unit stands for.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from pydantic import AwareDatetime, Field

@@ -1,7 +1,5 @@
 """What a host's active services need in order to restart, and what changed since they started."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

@@ -1,7 +1,5 @@
 """The current state of one host's disks and file systems."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Record, stored_keys
 
 

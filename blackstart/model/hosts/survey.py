@@ -1,7 +1,5 @@
 """What ``discover`` reads from a host over ssh, before there is an inventory."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.hosts.boot import FstabLine

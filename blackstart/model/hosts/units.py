@@ -1,7 +1,5 @@
 """A host's systemd units, and how they would start at the next boot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

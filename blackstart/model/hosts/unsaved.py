@@ -1,7 +1,5 @@
 """Firewall rules, WireGuard peers and files that a running host has, and that a boot loses."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

@@ -1,7 +1,5 @@
 """Host resources that a libvirt domain's definition refers to, and whether the host has them."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record, stored_keys

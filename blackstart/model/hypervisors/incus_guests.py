@@ -4,8 +4,6 @@ An instance's id is its name, or ``PROJECT_NAME`` outside the default project, a
 directories. Neither part may contain an underscore.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Only checks read these facts; drills do not compare them. Sizes are in bytes, an
 since the epoch.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.results.cause import FindingRootCause, offline_node_cause

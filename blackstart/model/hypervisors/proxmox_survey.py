@@ -1,7 +1,5 @@
 """What ``discover`` reads from the Proxmox VE API, before there is an inventory."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.snapshots.facts import GuestFacts

@@ -5,8 +5,6 @@ July 2025, the hypervisor was set to DHCP, MAAS had no reservation, the DHCP ser
 host entry and the certificate had the old address; no tool compared them.
 """
 
-from __future__ import annotations
-
 from datetime import date
 from enum import Enum, auto
 from ipaddress import ip_address, ip_network

@@ -1,7 +1,5 @@
 """Derives findings from an address book, each with its sources and a fix."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import date
 from typing import Literal

@@ -1,7 +1,5 @@
 """Records for the configuration and the lease file of an ISC DHCP server."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from blackstart.model.values.ip_addresses import family

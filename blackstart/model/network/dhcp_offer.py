@@ -1,7 +1,5 @@
 """The settings that a DHCP server offers to a new client, and whether they work."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Network
 

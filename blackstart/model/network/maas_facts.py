@@ -4,8 +4,6 @@ Terms are those of the MAAS API 2.0 (https://maas.io/docs/api). A list counts as
 key that may see all of it, because MAAS silently omits what a key may not see.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The observations from which ``address_map`` learns which machine has an address."""
 
-from __future__ import annotations
-
 from operator import not_
 
 from pydantic import Field

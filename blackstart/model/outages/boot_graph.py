@@ -4,8 +4,6 @@ A component (``BootComponent``) starts when all of its dependencies are up. DNS 
 quorum need only some of theirs. A component that depends on itself never starts.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Samples of a host's memory during a drill that fills it, and their summary."""
 
-from __future__ import annotations
-
 from pydantic import BaseModel, ConfigDict
 
 STEP = "memory.sampled"

@@ -1,7 +1,5 @@
 """A power history: a sequence of mains power and battery events, and its outcome."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Literal, Self
 

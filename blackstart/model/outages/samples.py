@@ -6,8 +6,6 @@ one after. A pause between two failed samples counts only for the upper bound, s
 observed during it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The outage of each compared service, as drills and observed reboots record it."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.outages.reboot_times import RebootTimes

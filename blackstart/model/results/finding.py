@@ -3,8 +3,6 @@
 A finding is plain data, so that the terminal, JSON and reports agree.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import replace
@@ -82,7 +80,7 @@ class FindingOrigin(StrEnum):
     PRECONDITION = "precondition"
 
     @classmethod
-    def from_check_name(cls, check: str) -> FindingOrigin:
+    def from_check_name(cls, check: str) -> "FindingOrigin":
         """Return the origin of a built-in check where only its name is known, as in old files."""
         matches = (origin for origin, names in _CHECK_NAMES.items() if re.fullmatch(names, check))
         return next(matches, cls.CHECK)

@@ -1,7 +1,5 @@
 """What the owner's monitors showed about an outage, as journals and reports have it."""
 
-from __future__ import annotations
-
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_first

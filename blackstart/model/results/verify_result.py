@@ -1,7 +1,5 @@
 """The result of one run of ``verify``, as its readers parse it from JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Literal
 
@@ -54,7 +52,7 @@ class ObservedBoot(Record):
         default=None, exclude_if=lambda value: value is None
     )
 
-    def with_accepted(self, keys: Iterable[str]) -> ObservedBoot:
+    def with_accepted(self, keys: Iterable[str]) -> "ObservedBoot":
         """Return this boot with more accepted losses. Its verdict stays."""
         return self.model_copy(update={"accepted": tuple(dict.fromkeys((*self.accepted, *keys)))})
 

@@ -1,7 +1,5 @@
 """What a drill's workloads have measured: lost writes and failed requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Literal
 

@@ -4,8 +4,6 @@ Leaving something out of the inventory must not improve a verdict, so checks and
 census (``blackstart.observe.collect.census``). Nothing that it adds has a consent or a login.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Iterator

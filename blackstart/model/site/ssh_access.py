@@ -1,7 +1,5 @@
 """The ``ssh:`` section of an inventory, and the OpenSSH command line that is equivalent to it."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Sequence

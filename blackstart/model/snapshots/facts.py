@@ -4,8 +4,6 @@ Every fact names its source. A fact that could not be read has an error instead 
 nothing may be concluded from it.
 """
 
-from __future__ import annotations
-
 from operator import not_
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """What a k3s cluster reports about itself, and what each of its servers shows to clients."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Observed, Record
 
 KUBERNETES = "Kubernetes"

@@ -3,8 +3,6 @@
 It is read once before a drill or a planned operation, and not compared afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Facts that only checks read, and drills do not compare: APIs, BMCs and configuration backups."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.hypervisors.domain_needs import LibvirtDomainRequirement
@@ -57,7 +55,7 @@ class PveConfigBackup(Record):
     parsed: dict[str, tuple[str, ...]]
 
     @classmethod
-    def none(cls) -> PveConfigBackup:
+    def none(cls) -> "PveConfigBackup":
         """Return the value for a backup directory that was read and contains no archive."""
         return cls(path="", age_s=0.0, files=(), parsed={})
 

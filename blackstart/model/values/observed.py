@@ -25,6 +25,8 @@ Older pydantic releases do that without a lock, and cannot serialise a record th
 """
 
 
+# Modules that define many fields omit ``from __future__ import annotations``, because pydantic
+# would compile and evaluate the text of each annotation during the import.
 class Record(BaseModel):
     """Base of every fact record: strict and immutable."""
 

@@ -1,7 +1,5 @@
 """The result of comparing two states of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from itertools import starmap
@@ -85,7 +83,7 @@ class StateRegression(RecordWithFix):
     external: bool = Field(default=False, exclude=True)
     guest_names: tuple[str, ...] = Field(default=(), exclude=True)
     node: str = Field(default="", exclude=True)
-    inner: StateRegression | None = Field(default=None, exclude=True)
+    inner: "StateRegression | None" = Field(default=None, exclude=True)
 
     @property
     def key(self) -> str:

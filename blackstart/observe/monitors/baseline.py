@@ -1,7 +1,5 @@
 """Decide before an outage what blocks it, and what the monitors must show after it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import pairwise

@@ -4,8 +4,6 @@ A *subject* is a probed node, guest, mount or service, or ``services/HOST``: the
 services that were compared on that host. ``predict.py`` calculates the forecast.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from statistics import median
@@ -51,7 +49,7 @@ class ForecastOperation(Record):
     options: tuple[str, ...] = Field(default=(), exclude=True)
 
     @classmethod
-    def from_operation(cls, act: PlannedOperation) -> ForecastOperation:
+    def from_operation(cls, act: PlannedOperation) -> "ForecastOperation":
         """Build the record for a planned reboot, cold start or upgrade."""
         return cls(fault=act.kind, target=act.node or "")
 

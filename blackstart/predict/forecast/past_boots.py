@@ -5,8 +5,6 @@ in a shutdown count from its start. A reboot takes ``ShutdownTimings.took_s``, t
 ``gap_s``, then that boot's own time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Result records of the power simulation: what happens for each possible outage length."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.outages.power_history import (

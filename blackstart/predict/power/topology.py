@@ -3,8 +3,6 @@
 Each value records its source. A value that could not be read, or is implausible, is not ``known``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Records for what a full upgrade would do to one host, according to its current package lists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Literal

@@ -1,7 +1,5 @@
 """Describe how to roll back a host's upgrade: boot an earlier kernel, or restore a snapshot."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from pydantic import TypeAdapter

@@ -1,7 +1,5 @@
 """Computes outages and recovery times, as lower and upper bounds, from probe samples."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ An interrupted drill is ``unproven``, and its reason says where it stopped and w
 still be active.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from operator import not_
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The records that ``verify`` exchanges with the pytest child which observes the hosts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The records of what a host and its containers can do as clients."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from blackstart.model.values.observed import Record

@@ -1,7 +1,5 @@
 """The records of a hypervisor's guests, as the hypervisor sees them."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

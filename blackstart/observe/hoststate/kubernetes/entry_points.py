@@ -4,8 +4,6 @@ A port gets a request only if its protocol is declared, or if the agent identifi
 behind it. No host name is ever resolved.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Messages and log lines are for a finding to quote, and are never stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from pydantic import Field
