@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from blackstart.runtime.shipped import shipped_module_name
+from blackstart.runtime.shipped import PACKAGE, shipped_module_name
 
 if TYPE_CHECKING:
     from blackstart.model.hosts.boot import HostBootFacts
@@ -37,6 +37,8 @@ STEPS = {
     "host_dues": "reading pending upgrades",
 }
 """The progress message to show while pytest sets up each of these fixtures."""
+_SHIPPED_CHECKS = PACKAGE / "checks"
+_PATH_TO_CHECKS = frozenset(_SHIPPED_CHECKS.parents)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -54,6 +56,16 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     """Apply ``OVERRIDES`` before any plugin reads its options."""
     vars(config.option).update(OVERRIDES)
     return (yield)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Skip the neighbours of the directories above the shipped checks, such as other packages.
+
+    pytest would examine each of them on its way to the checks.
+    """
+    if config.args != [str(_SHIPPED_CHECKS)] or collection_path in _PATH_TO_CHECKS:
+        return None
+    return None if collection_path.is_relative_to(_SHIPPED_CHECKS) else True
 
 
 def pytest_collectstart(collector: pytest.Collector) -> None:

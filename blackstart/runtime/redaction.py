@@ -16,6 +16,7 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from functools import cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, quote_plus
 
@@ -85,7 +86,7 @@ def mask(text: str) -> str:
     A JSON document or line stays valid. A text without a secret is returned as it is, and so is
     one that has been masked.
     """
-    masked = _mask_json(text, lambda data: _mask_data(data, mask, mask_keys=True))
+    masked = _mask_json(text, lambda data: _mask_data(data, mask, _mask_message))
     if masked is None:
         parts = re.split(r"(?m)^(\{.*\})$", text)  # every second part may be a line of JSON
         if len(parts) == 1 or parts[1] == text:
@@ -101,9 +102,8 @@ def mask_record(text: str) -> str:
     Identifiers stay, so that the file can be read back even if a host is called "token", or a
     password is "critical".
     """
-    masked = _mask_json(
-        text, lambda data: _mask_data(data, _mask_message, mask_keys=True, by_name=False)
-    )
+    mask_once = cache(_mask_message)  # records repeat most of their keys and values
+    masked = _mask_json(text, lambda data: _mask_data(data, mask_once, mask_once, by_name=False))
     return mask(text) if masked is None else masked
 
 
@@ -135,7 +135,7 @@ def without_secrets(value: Any) -> Any:
 
     A string whose key names a secret is replaced completely.
     """
-    return _mask_data(value, mask, mask_keys=False)
+    return _mask_data(value, mask)
 
 
 def _mask_text(text: str) -> str:
@@ -167,7 +167,11 @@ def _mask_json(text: str, convert: Callable[[Any], Any]) -> str | None:
 
 
 def _mask_data(
-    value: Any, mask_string: Callable[[str], str], *, mask_keys: bool, by_name: bool = True
+    value: Any,
+    mask_string: Callable[[str], str],
+    mask_key: Callable[[str], str] | None = None,
+    *,
+    by_name: bool = True,
 ) -> Any:
     """Mask the strings in data; with ``by_name``, also those that their keys mark as secrets."""
 
@@ -176,7 +180,7 @@ def _mask_data(
             return REDACTED if by_name and is_secret_entry(str(key), item) else mask_string(item)
         if isinstance(item, Mapping):
             return {
-                _mask_message(name) if mask_keys else name: convert(member, name)
+                mask_key(name) if mask_key else name: convert(member, name)
                 for name, member in item.items()
             }
         if isinstance(item, list | tuple):
