@@ -161,6 +161,10 @@ class Unreachable(DriverError):
     """A connection could not be established, or was lost."""
 
 
+class PortWithoutTlsError(Unreachable):
+    """The port answers but does not speak TLS; no request was sent."""
+
+
 class Untrusted(Unreachable):
     """The endpoint does not have the expected certificate; nothing was sent."""
 

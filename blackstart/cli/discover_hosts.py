@@ -29,8 +29,6 @@ from blackstart.drivers.host_speed import measure_hosts
 from blackstart.drivers.hypervisors import OVER_SSH
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.names import DnsQueryClient
-from blackstart.drivers.proxmox.pvesh import PveshClient
-from blackstart.drivers.proxmox.survey import survey as survey_cluster
 from blackstart.drivers.ssh import known_hosts
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.refusals import KeyRefused, LoginRefused
@@ -409,6 +407,9 @@ def _read_proxmox_cluster(
     """Read the cluster with pvesh on the first Proxmox VE node; one node knows all of it."""
     for key, seen in answers.items():
         if isinstance(seen, HostDiscoveryFacts) and "proxmox" in (seen.kinds.value or ()):
+            from blackstart.drivers.proxmox.pvesh import PveshClient
+            from blackstart.drivers.proxmox.survey import survey as survey_cluster
+
             return {
                 key: observe(
                     f"ssh {key}: pvesh", partial(survey_cluster, PveshClient(runner, [key]))

@@ -40,7 +40,6 @@ from blackstart.model.results.finding import (
 )
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports import verify as result
-from blackstart.reports.drill.terminal import label_style
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.invocation import blackstart_command, program_command
 from blackstart.runtime.shipped import short_path
@@ -48,7 +47,6 @@ from blackstart.ui.console import EscapingConsole
 from blackstart.ui.output import console, new_file, write_new
 from blackstart.ui.terminal import echo, print_line
 from blackstart.ui.waits import sharing_wait_log, wait_log
-from blackstart.verify.automation import publish as monitoring
 from blackstart.verify.verification.checks import (
     AFTER,
     BEFORE,
@@ -211,7 +209,9 @@ def verify(  # noqa: PLR0913 - an option each
         warning = save_result(request, run, output)
     finally:
         if named is None:
-            monitoring.publish_results(run.inventory, drills)
+            from blackstart.verify.automation.publish import publish_results
+
+            publish_results(run.inventory, drills)
         result.show(console(output), run.report, everything=everything)
     for text in filter(None, (*run.warnings, warning)):
         echo(text, err=True)
@@ -296,6 +296,8 @@ def explain(inventory_file: str, number: int) -> None:
     NUMBER is the number after "#" in the output of verify. With --inventory, the latest verify of
     that site is used; otherwise the latest one that ran in this directory.
     """
+    from blackstart.reports.drill.terminal import label_style
+
     if is_given("inventory_file"):
         site = load(Path(inventory_file)).site
         files = [result_file(site, only_own=alone) for alone in (False, True)]

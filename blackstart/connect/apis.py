@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from functools import partial
+from typing import TYPE_CHECKING
 
 from blackstart.drivers.base import K3sClientProtocol
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import nodes_with_api
 from blackstart.model.hypervisors.guest_tools import Api
 from blackstart.model.results.cause import PROXMOX_API
+
+if TYPE_CHECKING:
+    from blackstart.drivers.maas.driver import MaasDriver
 
 
 def build_api_tests(

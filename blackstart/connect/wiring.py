@@ -1,6 +1,8 @@
 """Creates the drivers for an inventory. This is the only module that knows concrete drivers. Every
 secret and file is resolved here, before anything is armed, so that a missing one does not surface
 during a drill.
+
+A driver that needs an HTTP or X.509 library is imported only for a site that uses it.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
 from blackstart.connect.apis import build_api_tests
@@ -32,26 +34,19 @@ from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
 from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver, IpmiRecorderFactory
-from blackstart.drivers.k3s import K3sClient
-from blackstart.drivers.kubeconfig import read_login
 from blackstart.drivers.local import LocalCommandRunner
-from blackstart.drivers.maas.api import MaasApiClient, parse_key
-from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.null_drivers import NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
-from blackstart.drivers.practice_ups import EmulatedUpsDriver
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.reboot_command import RebootCommandStarter
-from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
-from blackstart.drivers.switches.factory import create_switch
 from blackstart.drivers.time import SystemClock, every
-from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login, subject
 from blackstart.model.site.census import with_census_additions, with_hypervisors
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.placement import with_placement
+from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.collect.census import take_census
@@ -65,12 +60,20 @@ from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.collect.site import SiteFactsCollector
 from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.collect.undeclared import UndeclaredFactsSource
-from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
-from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
 from blackstart.observe.hoststate.readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import longer_timeouts, paced
 from blackstart.secrets import resolve, resolve_path
+
+if TYPE_CHECKING:
+    from blackstart.drivers.k3s import K3sClient
+    from blackstart.drivers.maas.api import MaasApiClient
+    from blackstart.drivers.maas.driver import MaasDriver
+    from blackstart.drivers.practice_ups import EmulatedUpsDriver
+    from blackstart.drivers.redfish import RedfishPowerDriver
+    from blackstart.model.snapshots.facts import CertificateFacts
+    from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
+    from blackstart.observe.hoststate.kubernetes.api_reader import ClusterStateReader
 
 Purpose = Literal["checks", "drills"]
 """Checks see undeclared guests and mounts as part of the inventory. Drills probe only what is
@@ -111,7 +114,7 @@ def connect(
             runner = LocalCommandRunner(here, over_ssh, local_sudo(login))
             background_runner = LocalCommandRunner(here, background_runner, local_sudo(login))
         tunnels = tunnels_of(inventory, over_ssh)
-        names, certificates = DnsQueryClient(tunnels=tunnels), TlsCertificateReader(tunnels=tunnels)
+        names, certificates = DnsQueryClient(tunnels=tunnels), _LazyCertificateReader(tunnels)
         wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
         down = _find_down_endpoints(wires, purpose) if purpose else {}
         with reachability.marked_down(down):
@@ -203,7 +206,7 @@ def connect(
                 cluster_views=views,
             ),
             guest_readers=guest_readers(inventory, runner, is_brief=is_brief, cluster_views=views),
-            kubernetes_reader=cluster_reader(inventory, runner, k3s) if k3s else None,
+            kubernetes_reader=_create_kubernetes_reader(inventory, runner, k3s) if k3s else None,
             monitors=MonitorReader(whole, runner, rack_secrets),
             offer_listener=offers,
             offer_tester=offer_tester,
@@ -245,6 +248,8 @@ def _all_connection_tests(
 @contextmanager
 def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterator[EndpointDrivers]:
     """Yield a separate driver for each declared endpoint, for ``doctor``. See ``connect``."""
+    from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
+
     references = _SecretReferenceResolver(rack_secrets)
     with ExitStack() as stack:
         runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
@@ -291,6 +296,19 @@ class _SecretReferenceResolver:
         return self.public_file_path(reference) if reference else None
 
 
+class _LazyCertificateReader:
+    """A ``CertificateReader`` that imports the TLS driver for the first certificate."""
+
+    def __init__(self, tunnels: Mapping[str, Tunnel]) -> None:
+        self._tunnels = tunnels
+
+    def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
+        """Describe the TLS certificate that ``host:port`` presents."""
+        from blackstart.drivers.tls import TlsCertificateReader
+
+        return TlsCertificateReader(tunnels=self._tunnels).look(host, port, ca)
+
+
 def _ssh_connection_tests(
     inventory: Inventory, runner: CommandRunner
 ) -> dict[str, Callable[[], object]]:
@@ -308,6 +326,9 @@ def _connect_k3s(
     declared = inventory.k3s
     if declared is None:
         return None
+    from blackstart.drivers.k3s import K3sClient
+    from blackstart.drivers.kubeconfig import read_login
+
     servers = {name: _k3s_endpoint(inventory, name) for name in declared.servers}
     kubeconfig = references.private_file_path(declared.kubeconfig)
     if kubeconfig is not None:
@@ -328,6 +349,14 @@ def _connect_k3s(
     return api
 
 
+def _create_kubernetes_reader(
+    inventory: Inventory, runner: CommandRunner, api: K3sClient
+) -> ClusterStateReader:
+    from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
+
+    return cluster_reader(inventory, runner, api)
+
+
 def _k3s_endpoint(inventory: Inventory, server: str) -> tuple[str, int]:
     machine = inventory.guests.get(server) or inventory.nodes.get(server)
     if machine is not None:
@@ -344,7 +373,11 @@ def _connect_maas(
     inventory: Inventory, references: _SecretReferenceResolver, stack: ExitStack
 ) -> MaasDriver | None:
     api = _create_maas_api(inventory, references, stack)
-    return MaasDriver(api) if api is not None else None
+    if api is None:
+        return None
+    from blackstart.drivers.maas.driver import MaasDriver
+
+    return MaasDriver(api)
 
 
 def _create_maas_api(
@@ -353,6 +386,8 @@ def _create_maas_api(
     declared = inventory.maas
     if declared is None:
         return None
+    from blackstart.drivers.maas.api import MaasApiClient, parse_key
+
     key = parse_key(references.text(declared.key))
     ca = references.ca_file(declared.ca)
     api = MaasApiClient(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
@@ -366,16 +401,23 @@ def _create_power_control(
     endpoints: Mapping[str, IpmiEndpoint],
 ) -> PowerControl:
     """Return the driver for all BMCs and power switches. Redfish is preferred to IPMI."""
-    bmcs = (
-        RedfishPowerDriver(_redfish_controllers(inventory, references)),
-        IpmiPowerDriver(endpoints),
-    )
+    bmcs: list[PowerControl] = [IpmiPowerDriver(endpoints)]
+    if any(node.out_of_band is not None for node in inventory.nodes.values()):
+        bmcs.insert(0, _create_redfish_driver(inventory, references))
     switches = [
-        create_switch(name, node.power_switch, references.text)
+        _create_switch(name, node.power_switch, references)
         for name, node in inventory.nodes.items()
         if node.power_switch is not None
     ]
     return PowerDriverSelector(bmcs, switches)
+
+
+def _create_switch(
+    host: str, declared: PowerSwitch, references: _SecretReferenceResolver
+) -> PowerControl:
+    from blackstart.drivers.switches.factory import create_switch
+
+    return create_switch(host, declared, references.text)
 
 
 def _create_rack_ups(
@@ -383,10 +425,10 @@ def _create_rack_ups(
 ) -> EmulatedUpsDriver | None:
     if inventory.rack is None or not inventory.supplies:
         return None
+    from blackstart.drivers.practice_ups import EmulatedUpsDriver
+
     first = next(iter(inventory.supplies.values()))
-    return EmulatedUpsDriver(
-        RedfishPowerDriver(_redfish_controllers(inventory, references)), first.host
-    )
+    return EmulatedUpsDriver(_create_redfish_driver(inventory, references), first.host)
 
 
 def _ipmi_endpoints(
@@ -404,10 +446,12 @@ def _ipmi_endpoints(
     }
 
 
-def _redfish_controllers(
+def _create_redfish_driver(
     inventory: Inventory, references: _SecretReferenceResolver
-) -> Mapping[str, RedfishEndpoint]:
-    return {
+) -> RedfishPowerDriver:
+    from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
+
+    controllers = {
         name: RedfishEndpoint(
             url=node.out_of_band.url,
             system=node.out_of_band.system,
@@ -418,6 +462,7 @@ def _redfish_controllers(
         for name, node in inventory.nodes.items()
         if node.out_of_band is not None
     }
+    return RedfishPowerDriver(controllers)
 
 
 def _create_probe_session(

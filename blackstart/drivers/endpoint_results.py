@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from blackstart.drivers.https import PortWithoutTlsError
 from blackstart.drivers.ssh.refusals import LoginRefused
-from blackstart.errors import DriverError, TimedOut, Unreachable, Untrusted
+from blackstart.errors import DriverError, PortWithoutTlsError, TimedOut, Unreachable, Untrusted
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 
 Question = Callable[[], tuple[ConnectivityResult, ...]]

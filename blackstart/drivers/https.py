@@ -28,7 +28,15 @@ from requests.adapters import HTTPAdapter
 
 from blackstart.drivers.known_addresses import open_connection
 from blackstart.drivers.timeouts import call_with_timeout
-from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Untrusted, UsageError
+from blackstart.errors import (
+    DriverError,
+    PortWithoutTlsError,
+    Rejected,
+    TimedOut,
+    Unreachable,
+    Untrusted,
+    UsageError,
+)
 from blackstart.model.site.sections import format_fingerprint
 
 # urllib3.util.ssl_.assert_fingerprint
@@ -50,10 +58,6 @@ CHUNK = 1 << 16
 _CONNECTIONS = 32
 """The number of idle connections that are kept per server."""
 _ReadTimeout = urllib3.exceptions.ReadTimeoutError
-
-
-class PortWithoutTlsError(Unreachable):
-    """The port answers but does not speak TLS; no request was sent."""
 
 
 class ConnectionBroken(Unreachable):

@@ -15,7 +15,7 @@ from blackstart.drivers.hypervisor import (
 from blackstart.drivers.incus.driver import IncusDriver
 from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.null_drivers import NullGuestControl
-from blackstart.drivers.proxmox.driver import ProxmoxDriver
+from blackstart.drivers.proxmox.hypervisor import ProxmoxDriver
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guests_on_hypervisor, hypervisor_of

@@ -48,6 +48,7 @@ from blackstart.model.values.printable import printable
 from blackstart.model.values.text import count, join_first
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.reports.colours import COLOURS
 from blackstart.reports.questions import row_lines, rows_of_boot
 from blackstart.reports.reboot_verdict import fit_verdict
 from blackstart.runtime.invocation import blackstart_command, program_command
@@ -115,7 +116,6 @@ def group_by_cause(
 
 
 ACCEPTED_FOR = timedelta(days=30)
-_STYLES = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _IMPACTS = {
     "boot": "something would not start",
     "delay": "startup would be delayed",
@@ -343,7 +343,7 @@ def lines(report: VerifyReport, *, everything: bool = False) -> tuple[Line, ...]
     limits = ReportLineLimits() if everything else ROOMS[0]
     reboots = (line for boot in report.reboots for line in _reboot_lines(boot, report, limits))
     upgrade = ((label, text, "") for label, text in report.upgrade)
-    warnings = (("warning", text, _STYLES[Verdict.UNPROVEN]) for text in _reboot_warnings(report))
+    warnings = (("warning", text, COLOURS[Verdict.UNPROVEN]) for text in _reboot_warnings(report))
     history = end - 1 if fitted[end - 1][0] == "history" else end
     result = (
         fitted[0],
@@ -415,13 +415,13 @@ def _build_lines(
 ) -> Iterator[Line]:
     decision = report.decision
     headline = _headline(report)
-    yield decision.word.upper(), headline + _meaning_of_go(report), _STYLES[decision.verdict]
+    yield decision.word.upper(), headline + _meaning_of_go(report), COLOURS[decision.verdict]
     yield from _boot_test_lines(report, limits)
     yield from _changed_service_lines(report, limits)
     yield from (("twin", printable(text), "") for text in report.twins)
     if report.own_checks is not None:
         text = f"only your checks in {report.own_checks} ran, so the result is at best UNPROVEN"
-        yield "checks", _truncate(text, limits), _STYLES[Verdict.UNPROVEN]
+        yield "checks", _truncate(text, limits), COLOURS[Verdict.UNPROVEN]
     elif report.beside:
         yield "checks", _truncate(report.beside, limits), ""
     # What the monitors will miss is never cut or omitted.
@@ -443,7 +443,7 @@ def _build_lines(
     yield from listed.section("unproven", unproven, limits.unseen, Verdict.UNPROVEN)
     for notice in notices:
         label = "warning" if notice.verdict is Verdict.FAIL else "monitors"
-        yield label, printable(f"{_title(notice)}: {notice.problem}"), _STYLES[Verdict.UNPROVEN]
+        yield label, printable(f"{_title(notice)}: {notice.problem}"), COLOURS[Verdict.UNPROVEN]
     yield from listed.section("warning", warnings, most_warnings, Verdict.UNPROVEN)
     yield from listed.section("unproven", minor, limits.others, Verdict.UNPROVEN, NOT_BLOCKING)
     accepted = [
@@ -499,10 +499,10 @@ def _reboot_lines(
     boot: ObservedBoot, report: VerifyReport, limits: ReportLineLimits
 ) -> Iterator[Line]:
     """Yield what came back on a rebooted host and its neighbours, and what was not compared."""
-    yield "reboot", printable(boot.brief or boot.summary), _STYLES[boot.verdict]
+    yield "reboot", printable(boot.brief or boot.summary), COLOURS[boot.verdict]
     rows = rows_of_boot(boot)
     for row, (label, text) in zip(rows, row_lines(rows), strict=True):
-        yield label, printable(text), _STYLES[row.verdict]
+        yield label, printable(text), COLOURS[row.verdict]
     gaps = boot.coverage.describe_gaps(everything=limits.rows is None)
     if report.after and limits.rows and len(boot.coverage.not_compared) > 1:
         gaps[0] += " (--all says why)"
@@ -558,7 +558,7 @@ def _changed_service_lines(report: VerifyReport, limits: ReportLineLimits) -> It
     }
     if services:
         text = f"changed since they last started, so untested: {_join_to_fit([*services], limits)}"
-        yield "services", printable(text), _STYLES[Verdict.UNPROVEN]
+        yield "services", printable(text), COLOURS[Verdict.UNPROVEN]
     if limits.rows is None:
         yield from (("", f"  {name}: {', '.join(files)}", "") for name, files in services.items())
         if unknown := [host for host, changed in report.changed.items() if changed is None]:
@@ -610,7 +610,7 @@ class _FindingFormatter:
             # The reason for a loss is at the end of its text.
             is_loss = isinstance(item, Finding) and (item.path is not None or _is_race(item))
             limits = ReportLineLimits() if is_loss or verdict is Verdict.FAIL else self.limits
-            yield label, _truncate(remark + text, limits), _STYLES[verdict]
+            yield label, _truncate(remark + text, limits), COLOURS[verdict]
             if fix and (self.limits.hints or label != "warning" or _predicts_loss(item)):
                 yield "", self._fix_line(fix, number, is_blocker=verdict is Verdict.FAIL), ""
             if isinstance(item, Finding):

@@ -20,8 +20,8 @@ from blackstart.cli import discover
 from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.proxmox import pvesh as client
-from blackstart.drivers.proxmox.driver import ProxmoxDriver
 from blackstart.drivers.proxmox.guests import ProxmoxGuestDriver
+from blackstart.drivers.proxmox.hypervisor import ProxmoxDriver
 from blackstart.drivers.proxmox.pvesh import PveshClient
 from blackstart.drivers.time import SystemClock
 from blackstart.drivers.timeouts import gather

@@ -21,11 +21,12 @@ from blackstart.model.outages.samples import (
     why_samples_are_unreliable,
 )
 from blackstart.model.outages.subjects import subject
+from blackstart.model.results.invariant_names import ADDRESSES_RETURN
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced
 
-NAME = "addresses-return"
+NAME = ADDRESSES_RETURN
 TOLERANCE_S = paced(5.0)
 """The seconds by which a lease's expiry, its log message and a failed probe may differ."""
 MIN_SILENCE_S = 2.0

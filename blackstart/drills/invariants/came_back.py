@@ -8,6 +8,7 @@ from datetime import date
 
 from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.results.host_comparison import HostStateDiff
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -32,7 +33,7 @@ from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.startup.lost_races import with_lost_races
 from blackstart.observe.hoststate.storage.failures import DAMAGED
 
-NAME = "came-back"
+NAME = CAME_BACK
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from itertools import groupby
 
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries, longest_silence_s, outages
+from blackstart.model.results.invariant_names import FAILOVER
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.cluster import (
     Cluster,
@@ -17,7 +18,7 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, join_names
 
-NAME = "failover"
+NAME = FAILOVER
 GRACE_S = 10.0
 """How long a standby may need to serve, beyond the time that its cluster takes to choose it."""
 ELECTION_S = 30.0

@@ -21,11 +21,10 @@ from blackstart.drivers.https import (
     HttpResponse,
     HttpTimeouts,
     JsonApiClient,
-    PortWithoutTlsError,
     TlsVerifyOptions,
 )
 from blackstart.drivers.tls import TlsCertificateReader
-from blackstart.errors import DriverError, Rejected, Unreachable, UsageError
+from blackstart.errors import DriverError, PortWithoutTlsError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
 from blackstart.runtime.redaction import register_secret
 

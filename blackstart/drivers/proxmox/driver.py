@@ -1,4 +1,4 @@
-"""The ``HypervisorDriver`` for Proxmox VE, and the doctor's tests of its API."""
+"""Build the drivers for Proxmox VE, and the doctor's tests of its API."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from blackstart.drivers.endpoint_results import (
 from blackstart.drivers.hypervisor import (
     ClusterDrivers,
     DriverDependencies,
-    HypervisorDriver,
     HypervisorDriverSet,
 )
 from blackstart.drivers.proxmox import responses
@@ -52,53 +51,43 @@ from blackstart.model.site.inventory import Inventory, ProxmoxAccess
 _NOT_READ_ONLY = "note that the role below also allows the token to delete disks and backups"
 
 
-class ProxmoxDriver(HypervisorDriver):
-    """The hypervisor driver for Proxmox VE, based on its API."""
+def connect_cluster(wires: DriverDependencies, access: ProxmoxAccess) -> HypervisorDriverSet:
+    """Build the drivers of the cluster and its guests."""
+    api, clock = create_client(wires, access), wires.clock
+    cluster = ClusterDrivers(
+        view=ProxmoxClusterReader(api),
+        facts=ProxmoxFactsReader(api, clock, reachability=wires.reachability),
+        archives=ProxmoxBackupConfigReader(api),
+        backups=ProxmoxBackupLister(api, clock),
+        greetings=_reachability_tests(api) if isinstance(api, ProxmoxApiClient) else {},
+        locate_guests=partial(locate_guests, api, wires.inventory),
+    )
+    guests = ProxmoxGuestDriver(api, guests_on_hypervisor(wires.inventory, "proxmox"), clock)
+    return HypervisorDriverSet(guests, cluster)
 
-    api = "proxmox"
-    signs = ("/usr/bin/pveversion", "/usr/bin/pvesh")  # nothing below /etc/pve: that may hang
 
-    def connect(self, wires: DriverDependencies) -> HypervisorDriverSet | None:
-        """Build the drivers, if the inventory has ``proxmox:``."""
-        access, clock = wires.inventory.proxmox, wires.clock
-        if access is None:
-            return None
-        api = create_client(wires, access)
-        cluster = ClusterDrivers(
-            view=ProxmoxClusterReader(api),
-            facts=ProxmoxFactsReader(api, clock, reachability=wires.reachability),
-            archives=ProxmoxBackupConfigReader(api),
-            backups=ProxmoxBackupLister(api, clock),
-            greetings=_reachability_tests(api) if isinstance(api, ProxmoxApiClient) else {},
-            locate_guests=partial(locate_guests, api, wires.inventory),
-        )
-        guests = ProxmoxGuestDriver(api, guests_on_hypervisor(wires.inventory, self.api), clock)
-        return HypervisorDriverSet(guests, cluster)
-
-    def doctor_tests(self, wires: DriverDependencies) -> Mapping[str, Question]:
-        """Return the doctor's tests: one for each node's API, and one for the token."""
-        inventory = wires.inventory
-        access, nodes = inventory.proxmox, proxmox_cluster_members(inventory)
-        if access is None or not nodes:
-            return {}
-        if access.token is None:
-            return {
-                f"api {node}": partial(
-                    examine_node, inventory, PveshClient(wires.runner, [node]), node
-                )
-                for node in nodes
-                if inventory.ssh_of(node) is not None
-            }
-        questions: dict[str, Question] = {
-            f"api {node}": partial(
-                examine_node, inventory, create_https_client(wires, access, (node,)), node
-            )
+def build_doctor_tests(wires: DriverDependencies) -> Mapping[str, Question]:
+    """Return the doctor's tests: one for each node's API, and one for the token."""
+    inventory = wires.inventory
+    access, nodes = inventory.proxmox, proxmox_cluster_members(inventory)
+    if access is None or not nodes:
+        return {}
+    if access.token is None:
+        return {
+            f"api {node}": partial(examine_node, inventory, PveshClient(wires.runner, [node]), node)
             for node in nodes
+            if inventory.ssh_of(node) is not None
         }
-        questions["token"] = partial(
-            examine_token, inventory, create_https_client(wires, access, nodes)
+    questions: dict[str, Question] = {
+        f"api {node}": partial(
+            examine_node, inventory, create_https_client(wires, access, (node,)), node
         )
-        return questions
+        for node in nodes
+    }
+    questions["token"] = partial(
+        examine_token, inventory, create_https_client(wires, access, nodes)
+    )
+    return questions
 
 
 def create_client(wires: DriverDependencies, access: ProxmoxAccess) -> ProxmoxClientProtocol:

@@ -9,8 +9,6 @@ from typing import Any
 
 from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.hypervisors import OVER_SSH
-from blackstart.drivers.proxmox.census import find_undeclared
-from blackstart.drivers.proxmox.driver import create_client
 from blackstart.drivers.timeouts import gather_with_fallbacks
 from blackstart.errors import DriverError
 from blackstart.model.hosts.survey import Domains
@@ -156,6 +154,9 @@ def _with_proxmox_guests(
     members = proxmox_cluster_members(inventory)
     if inventory.proxmox is None or not members:
         return census
+    from blackstart.drivers.proxmox.census import find_undeclared  # noqa: PLC0415 - slow to import
+    from blackstart.drivers.proxmox.driver import create_client  # noqa: PLC0415
+
     hosts = {**dict.fromkeys(members, UndeclaredHostWorkloads()), **census.hosts}
     try:
         cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)

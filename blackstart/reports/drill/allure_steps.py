@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from html import escape
 from pathlib import Path
 
-from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
 from blackstart.model.results.host_comparison import COLUMNS
+from blackstart.model.results.invariant_names import ADDRESSES_RETURN
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.results.coverage import ComparisonCoverage
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason

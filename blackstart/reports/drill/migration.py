@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from blackstart.drills.faults.base import AFFECTED
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results.finding import path_in_evidence
 from blackstart.model.results.host_comparison import HostStateDiff, service_path
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict

@@ -12,8 +12,8 @@ from datetime import datetime
 from textwrap import shorten
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
 from blackstart.model.results.host_comparison import COLUMNS
+from blackstart.model.results.invariant_names import ADDRESSES_RETURN
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
 from blackstart.model.values.durations import format_duration

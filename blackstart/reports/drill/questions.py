@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, DnsResolverOutage
 from blackstart.model.results import offline
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.dhcp_results import OFFERED_DNS, OFFERED_ROUTES
 from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.questions import (
     RESOLVER,
     ROW_INVARIANTS,

@@ -15,9 +15,6 @@ from textwrap import shorten
 
 from rich.console import Console
 
-from blackstart.drills.invariants.addresses_return import NAME as ADDRESSES_RETURN
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
-from blackstart.drills.invariants.failover import NAME as FAILOVER
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.errors import BlackstartError
@@ -27,6 +24,7 @@ from blackstart.model.results.fixes import (
     labelled,
 )
 from blackstart.model.results.host_comparison import COPY_OF
+from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK, FAILOVER
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
@@ -35,6 +33,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
+from blackstart.reports.colours import COLOURS
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
@@ -55,7 +54,6 @@ from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
 GAPS = "gaps"
-COLOURS = {Verdict.PASS: "bold green", Verdict.FAIL: "bold red", Verdict.UNPROVEN: "bold yellow"}
 _LABEL_STYLES = {
     **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
     **dict.fromkeys(("fail", "failed", "open", "error"), COLOURS[Verdict.FAIL]),

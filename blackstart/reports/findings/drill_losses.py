@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterable
 from pathlib import Path
 
-from blackstart.drills.invariants.came_back import NAME
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import services_of
@@ -66,7 +66,7 @@ def is_still_lost(drills: Path, finding: TrackedFinding, state: HostState) -> bo
 
 def with_lost_services(drills: Path, finding: TrackedFinding) -> TrackedFinding:
     """Add to a drill's open finding the services that it concerns, from the stored states."""
-    if finding.claim != NAME or finding.closed is not None or finding.details.services:
+    if finding.claim != CAME_BACK or finding.closed is not None or finding.details.services:
         return finding
     before, after = stored_states(drills, finding.details.drill, finding.target)
     if before is None or after is None:
@@ -85,13 +85,13 @@ def ran_without_item(drills: Path, finding: TrackedFinding, run: RecordedRun) ->
     was_read = finding.checked and run.began and run.began <= finding.checked <= run.at
     if (
         was_read
-        and finding.claim in (NAME, EngineVerdictReason.NOT_HEALED)
+        and finding.claim in (CAME_BACK, EngineVerdictReason.NOT_HEALED)
         and not finding.details.works
     ):
         return True
-    if finding.claim != NAME:
+    if finding.claim != CAME_BACK:
         return False
     before, after = stored_states(drills, run.name, finding.target)
-    has_other_loss = run.said[NAME, finding.target].verdict is Verdict.FAIL
+    has_other_loss = run.said[CAME_BACK, finding.target].verdict is Verdict.FAIL
     states = (before, after if has_other_loss else None)
     return any(state is not None and is_still_lost(drills, finding, state) for state in states)

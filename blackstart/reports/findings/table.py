@@ -13,7 +13,7 @@ from rich.text import Text
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.reports.drill.terminal import COLOURS
+from blackstart.reports.colours import COLOURS
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.strengths import describe_settings
 from blackstart.reports.findings.tracked_finding import FindingState, TrackedFinding

@@ -18,7 +18,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import COVERAGE, ForecastCalibration
 from blackstart.predict.forecast.report import measured_score
-from blackstart.reports.drill.terminal import COLOURS
+from blackstart.reports.colours import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import (
     RECENT,

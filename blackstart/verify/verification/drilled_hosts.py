@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
 
-from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, subjects_of
 from blackstart.model.results import offline
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.snapshots.k3s_facts import KUBERNETES

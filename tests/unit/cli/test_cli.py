@@ -91,6 +91,21 @@ IDLE |= {f"blackstart.drivers.{name}" for name in ("base", "sections", "hypervis
 RACK = ROOT / "inventory/rack.yaml"
 CONNECT = "import blackstart.connect.wiring; getattr(blackstart, 'setup_module', None)"
 """As a run of checks, for which pytest looks into the package."""
+VERIFY_HOST = """
+import blackstart.cli.discover_hosts, blackstart.cli.verify, blackstart.helpers.boot
+import blackstart.plugin.core, blackstart.plugin.forecast, blackstart.plugin.observations
+from blackstart.connect.wiring import connect
+from blackstart.model.site.inventory import Inventory
+
+nodes = {"nas": {"address": "192.0.2.7", "role": "host", "ssh": "none"}}
+with connect(Inventory.model_validate({"site": "home", "domain": "home.test", "nodes": nodes})):
+    pass
+import sys"""
+"""The imports of both processes of ``verify HOST``, and the drivers of a site without APIs."""
+NOT_FOR_A_HOST = {
+    *("requests", "urllib3", "proxmoxer", "cryptography.x509", "blackstart.drills.invariants"),
+    *("blackstart.reports.drill.terminal", "blackstart.verify.automation.publish"),
+}
 RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"
 
 
@@ -102,8 +117,9 @@ RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_m
         (RUN.format(["inventory", "check", str(RACK)]), (HEAVY | IDLE) - {"pydantic"}),
         ("import blackstart.cli.verify", {"paramiko", "requests", "dns", "cryptography"}),
         (CONNECT, {"httpx", "icmplib", "blackstart.api"}),
+        (VERIFY_HOST, NOT_FOR_A_HOST),
     ],
-    ids=["plugin", "help", "inventory-check", "verify", "checks"],
+    ids=["plugin", "help", "inventory-check", "verify", "checks", "verify-host"],
 )
 def test_cli_and_pytest_plugin_startup_import_no_slow_modules(
     start: str, unwanted: set[str]

@@ -1,0 +1,5 @@
+"""The names of the invariants that reports single out; importing the invariants is slow."""
+
+ADDRESSES_RETURN = "addresses-return"
+CAME_BACK = "came-back"
+FAILOVER = "failover"
