@@ -256,6 +256,21 @@ def releases(result: dict[str, Any]) -> Iterator[str]:
             yield goal("at most 0.85 times the host's CPU time", ratio <= 0.85, f"{ratio:.2f}")
 
 
+def verify_host(result: dict[str, Any]) -> Iterator[str]:
+    """Compare the controller's CPU time for ``verify HOST`` in two revisions."""
+    yield "Both revisions are installed from wheels, and read the same host with filled caches."
+    yield "They run at the same time on one CPU, so that other load slows both alike"
+    yield f"(medians; rounds: {result['rounds']}). The host is a Debian home server in a container,"
+    yield "for which `verify` cannot prove a boot. The benchmark does not start this host.\n"
+    yield "| revision | result | CPU time on the controller |"
+    yield "|---|---|---|"
+    for side in (result["earlier"], result["current"]):
+        yield f"| `{side['revision']}` | {side['verdict']} | {side['cpu_s']:.1f} s |"
+    low, ratio, high = result["figures"]["ratio"]
+    yield f"\nThe ratio of the CPU times is {ratio:.2f} (quartiles: {low:.2f} and {high:.2f})."
+    yield goal("at most 0.8 times the earlier revision's CPU time", ratio <= 0.8, f"{ratio:.2f}")
+
+
 def stored_drills(result: dict[str, Any]) -> Iterator[str]:
     """Describe how the number of stored drills affects whole commands."""
     yield "The commands run against one real host, and publish a status page and metrics. `drill`"
@@ -653,6 +668,7 @@ def containers(result: dict[str, Any]) -> Iterator[str]:
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "releases": ("`verify` and a drill on one host", releases),
+    "verify_host": ("`verify HOST` in two revisions", verify_host),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
     "twin": ("Booting a twin", twin_command),
