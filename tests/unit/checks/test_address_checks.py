@@ -73,6 +73,7 @@ RED = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("name", "facts", "said"), RED, ids=[item[0] for item in RED])
 def test_address_check_fails_and_prints_a_fix_for_each_known_ip_misconfiguration(
     pytester: pytest.Pytester, name: str, facts: str, said: str
@@ -90,6 +91,7 @@ LEAVE = {
 ONE_SERVER = "agreeing(dhcp={'far': dhcp(partners=seen(()))})"
 
 
+@pytest.mark.extended
 def test_second_dhcp_server_check_is_skipped_when_the_owner_accepted_the_risk(
     pytester: pytest.Pytester,
 ) -> None:
@@ -104,6 +106,7 @@ def test_second_dhcp_server_check_is_skipped_when_the_owner_accepted_the_risk(
     )
 
 
+@pytest.mark.extended
 def test_second_dhcp_server_check_fails_after_the_risk_acceptance_expires(
     pytester: pytest.Pytester,
 ) -> None:
@@ -126,6 +129,7 @@ UNPROVEN = [
 ]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("name", "facts"), UNPROVEN, ids=[item[0] for item in UNPROVEN])
 def test_address_checks_are_unproven_when_dhcp_dns_or_guest_data_is_unreadable(
     pytester: pytest.Pytester, name: str, facts: str
@@ -135,6 +139,7 @@ def test_address_checks_are_unproven_when_dhcp_dns_or_guest_data_is_unreadable(
     assert "failed" in result.parseoutcomes()
 
 
+@pytest.mark.extended
 def test_dhcp_address_checks_are_skipped_without_maas(pytester: pytest.Pytester) -> None:
     """Where it declares no server, there is none whose restart could move anybody."""
     result = check(pytester, "agreeing()", "", maas=None)

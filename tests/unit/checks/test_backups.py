@@ -54,6 +54,7 @@ def test_etc_pve_backup_check_ignores_templates() -> None:
     call(checks_in("test_backups")["configuration_copy_brings_guests_back"], given)
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
 def test_backup_checks_fail_with_the_expected_message_on_misconfigured_backups(
     name: str, given: Given, told: str
@@ -66,6 +67,7 @@ def test_backup_checks_pass_on_a_healthy_site(name: str) -> None:
     call(checks_in(*FILES)[name], site())
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("name", sorted(set(checks_in(*FILES)) - {OUT}))
 def test_backup_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())

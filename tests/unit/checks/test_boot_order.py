@@ -81,6 +81,7 @@ def test_boot_order_check_fails_when_a_node_needs_its_own_dns_guest(
     assert "in pve1:/etc/fstab:7, replace the name nas1.lab.test with its IP address" in output
 
 
+@pytest.mark.extended
 def test_boot_order_check_fails_when_a_guest_starts_before_its_dependency(
     pytester: pytest.Pytester,
 ) -> None:
@@ -128,6 +129,7 @@ def test_boot_prediction_uses_the_collected_boot_graph(boot_prediction, boot_gra
 """
 
 
+@pytest.mark.extended
 def test_boot_order_check_is_unproven_for_a_host_whose_fstab_was_not_read(
     pytester: pytest.Pytester,
 ) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -28,6 +29,7 @@ def started(needs, enough, gone=frozenset()) -> set[str]:
         found |= fresh
 
 
+@pytest.mark.extended
 @given(NEEDS, ENOUGH, st.frozensets(st.sampled_from(PARTS)))
 def test_optimised_boot_dependency_solver_matches_the_naive_implementation(
     needs, enough, gone

@@ -75,6 +75,7 @@ def test_cluster_checks_pass_for_every_target_of_a_healthy_site(pytester: pytest
     result.stdout.no_fnmatch_line("*[[]lab[]]*")  # a guest that is meant to be off
 
 
+@pytest.mark.extended
 def test_guest_without_onboot_produces_exactly_one_finding(pytester: pytest.Pytester) -> None:
     off = guest_facts(onboot=seen(False, "api config"))
     result = check(pytester, "--findings", "found.json", facts=off)
@@ -101,6 +102,7 @@ def test_that_breaks():
 """
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", ["auto", "long", "short"])
 def test_failed_check_prints_its_message_without_a_traceback(
     pytester: pytest.Pytester, how: str
@@ -123,12 +125,14 @@ def test_failed_check_prints_its_message_without_a_traceback(
     ]
 
 
+@pytest.mark.extended
 def test_crashing_check_prints_its_traceback(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(test_own=OWN)
     result = check(pytester, "-k", "that_breaks")
     result.stdout.fnmatch_lines([">*return {}?*ups*", "*KeyError: 'ups'"])
 
 
+@pytest.mark.extended
 def test_checks_are_unproven_and_none_fails_when_nothing_is_readable(
     pytester: pytest.Pytester,
 ) -> None:
@@ -148,6 +152,7 @@ def test_checks_are_unproven_and_none_fails_when_nothing_is_readable(
     assert [it for it in found if it["verdict"] == "fail"] == []
 
 
+@pytest.mark.extended
 def test_cluster_checks_are_skipped_without_a_proxmox_api(pytester: pytest.Pytester) -> None:
     nodes = well.document()["nodes"]
     plain = {name: {k: v for k, v in it.items() if k != "api"} for name, it in nodes.items()}
@@ -156,6 +161,7 @@ def test_cluster_checks_are_skipped_without_a_proxmox_api(pytester: pytest.Pytes
     assert "failed" not in result.parseoutcomes()
 
 
+@pytest.mark.extended
 def test_guest_checks_are_unproven_without_guests(pytester: pytest.Pytester) -> None:
     result = check(pytester, "-k", "guest_boot", guests={}, dns=None)
     assert result.ret == 3

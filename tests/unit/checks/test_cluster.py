@@ -48,6 +48,7 @@ from tests.support.sites.proxmox_site import (
 FILES = ("test_storage", "test_memory_headroom", "test_cluster")
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
 def test_cluster_checks_fail_with_the_expected_message_on_a_misconfigured_cluster(
     name: str, given: Given, told: str
@@ -55,11 +56,13 @@ def test_cluster_checks_fail_with_the_expected_message_on_a_misconfigured_cluste
     assert_red(FILES, name, given, told)
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
 def test_cluster_checks_pass_on_a_healthy_site(name: str) -> None:
     call(checks_in(*FILES)[name], HEALTHY.get(name) or site())
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
 def test_cluster_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())

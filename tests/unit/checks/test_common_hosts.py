@@ -189,6 +189,7 @@ def test_typical_healthy_hosts_are_parsed_without_errors_and_get_at_most_warning
         assert claim.kwargs["severity"] == "warning"
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(("check", "host"), WELL, ids=[row[0] for row in WELL])
 def test_host_checks_do_not_fail_on_common_valid_configurations(check: str, host: Drift) -> None:
     said = ask(check, host())

@@ -56,6 +56,7 @@ def test_dhcp_check_is_unproven_when_only_the_failover_partner_offers(
     result.stdout.fnmatch_lines(["*10.0.0.2 left the request to 10.0.0.1*"])
 
 
+@pytest.mark.extended
 def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_without_a_request(
     pytester: pytest.Pytester,
 ) -> None:
@@ -85,6 +86,7 @@ def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_without_a_
     assert check(pytester, offers, dark).ret == 3
 
 
+@pytest.mark.extended
 def test_dhcp_checks_are_skipped_without_a_dhcp_server(pytester: pytest.Pytester) -> None:
     result = check(pytester, {}, {})
     result.assert_outcomes(skipped=3)

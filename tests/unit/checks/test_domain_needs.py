@@ -59,6 +59,7 @@ def drive(path: str, form: str = "qcow2") -> str:
     return f"<disk type='file'><driver type='{form}'/><source file='{path}'/></disk>"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("top", "below", "there"),
     [("qcow2", "qcow2", [True, True, False]), ("qcow2", "raw", [True, True]), ("raw", "", [True])],
@@ -73,6 +74,7 @@ def test_backing_file_chain_is_not_followed_past_a_raw_image(
     assert [it.exists for it in host.needs()] == there
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("plugged", "address", "there"),
     [
@@ -95,6 +97,7 @@ def test_passthrough_usb_device_counts_as_missing_if_its_id_matches_none_or_is_a
     assert [it.exists for it in host.needs()] == [there]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("managed", "file", "why"),
     [
@@ -112,6 +115,7 @@ def test_passthrough_pci_device_is_unavailable_without_an_iommu_group_or_driver(
     assert [(it.exists, it.why) for it in host.needs()] == [(not why, why)]
 
 
+@pytest.mark.extended
 def test_libvirt_bridge_lookup_lists_the_config_files_that_create_or_mention_the_bridge(
     tmp_path: Path,
 ) -> None:
@@ -125,6 +129,7 @@ def test_libvirt_bridge_lookup_lists_the_config_files_that_create_or_mention_the
     assert need.named_in == ("/etc/libvirt/hooks/qemu", *need.made_in)
 
 
+@pytest.mark.extended
 def test_vhost_user_socket_lookup_finds_the_systemd_unit_that_creates_its_directory(
     tmp_path: Path,
 ) -> None:
@@ -134,6 +139,7 @@ def test_vhost_user_socket_lookup_finds_the_systemd_unit_that_creates_its_direct
     assert [it.named_in for it in host.needs()] == [("/etc/systemd/system/switch.service",)]
 
 
+@pytest.mark.extended
 def test_vlan_commands_in_inactive_libvirt_hooks_are_ignored(tmp_path: Path) -> None:
     host = Rooted(tmp_path)
     for name in ("qemu.bak", "network", "qemu.d/ports"):

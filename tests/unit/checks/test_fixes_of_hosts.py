@@ -17,6 +17,7 @@ UNORDERED = {"systemd": "networking.service exited enabled"}
 EXPORTER = {"listening": "0016", "systemd +": "node_exporter.service running enabled"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("check", "parts", "printed", "absent"),
     [

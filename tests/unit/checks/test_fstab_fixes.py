@@ -40,6 +40,7 @@ def test_typo_is_corrected_only_in_the_options_of_its_entry(tmp_path):
     assert edit_twice(fix, others + entry, tmp_path) == expected
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("typo", "expected"),
     [("noatmie", True), ("nauto", False), ("nofial", False), ("noexce", False)],
@@ -49,6 +50,7 @@ def test_typo_is_corrected_only_to_an_option_that_the_mount_has(typo, expected):
     assert is_repair(invalid_mount_option_fix(facts.fstab.value[0], typo, facts)) is expected
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "entry",
     [SHARE, "\t[2001:db8::1]:/nofail\t/mnt/a.b/\tnfs\tro,defaults", f"{SHARE} # not nofail"],
@@ -61,6 +63,7 @@ def test_nofail_is_added_once_and_only_to_its_entry(entry, tmp_path):
     assert edit_twice(fix, others + entry, tmp_path) == expected
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "fstab",
     [

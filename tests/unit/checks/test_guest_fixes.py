@@ -98,12 +98,14 @@ def efi_fix():
     return finding(EFI_CHECK, site(content("a1/local", *without("disk-0")))).fix
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("new", [EFI_VOLUME, "local:101/vm-101-disk-3.raw"])
 def test_missing_efi_disk_is_replaced_once(paste, efi_fix, new):
     assert label_of(efi_fix) == "fix"
     assert paste(efi_fix, configured=EFI_VOLUME, volumes="", new=new) == [new]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("configured", "volumes"),
     [(EFI_VOLUME, EFI_VOLUME), (EFI_VOLUME, None), ("fast:vm-101-disk-0", "")],
@@ -234,6 +236,7 @@ def test_restart_of_a_workload_is_advice_because_each_paste_repeats_it():
     )
 
 
+@pytest.mark.extended
 def test_only_these_checks_repair_a_hypervisor_or_kubernetes():
     """A check belongs here if it restores something that was observed or declared."""
     modules = (guests, proxmox, proxmox_privileges, workloads)

@@ -43,6 +43,7 @@ from tests.support.sites.proxmox_site import (
 FILES = ("test_guest_boot", "test_guest_volumes")
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize(("name", "given", "told"), RED, ids=[name for name, _, _ in RED])
 def test_guest_checks_fail_with_the_expected_message_on_a_misconfigured_guest(
     name: str, given: Given, told: str
@@ -56,6 +57,7 @@ def test_guest_checks_pass_on_a_healthy_site(name: str) -> None:
     call(checks_in(*FILES)[name], given)
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("name", sorted(checks_in(*FILES)))
 def test_guest_checks_are_unproven_when_no_host_or_api_responds(name: str) -> None:
     assert_unproven(FILES, name, nothing_seen())

@@ -25,11 +25,13 @@ from tests.support.checks.storage_drifts import sdn, zfs
 from tests.support.invariants.drill_evidence import document, site
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize("check", checks())
 def test_host_checks_pass_on_a_healthy_host(check: str) -> None:
     assert ask(check, well()).verdict in ("pass", "n/a")
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(("check", "drift", "words"), RED, ids=[row[0] for row in RED])
 def test_host_checks_fail_with_the_expected_message_on_a_misconfigured_host(
     check: str, drift: Drift, words: str
@@ -39,6 +41,7 @@ def test_host_checks_fail_with_the_expected_message_on_a_misconfigured_host(
     assert words in said.words
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize("check", checks())
 def test_host_checks_are_unproven_when_the_host_is_unreachable(check: str) -> None:
     gone = unknown_record(HostBootFacts, "ssh a1", "No route to host")
@@ -174,6 +177,7 @@ READS = {
 shows a fact that a check stops needing or begins to need, which test_checks_redness.py cannot."""
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("check", checks())
 def test_unreadable_input_makes_a_host_check_unproven_and_never_fails_it(check: str) -> None:
     needed, inventory = set(), site()
@@ -269,6 +273,7 @@ FINE: list[tuple[str, Drift]] = [
 ]
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(("check", "drift"), FINE)
 def test_host_checks_pass_unusual_but_deliberate_configurations(check: str, drift: Drift) -> None:
     inventory = site(compose={})
@@ -328,6 +333,7 @@ NOT_HERE: list[tuple[str, Drift, str]] = [
 ]
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(("check", "drift", "words"), NOT_HERE)
 def test_host_check_that_does_not_apply_is_skipped_with_the_reason(
     check: str, drift: Drift, words: str

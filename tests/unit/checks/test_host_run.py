@@ -17,6 +17,8 @@ from tests.support.invariants.drill_evidence import document
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 
 def test_every_host_check_produces_one_finding_per_host(pytester: pytest.Pytester) -> None:
     guests = document()["guests"]

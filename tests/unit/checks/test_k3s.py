@@ -72,6 +72,7 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
 ]
 
 
+@pytest.mark.extended
 def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
     pytester: pytest.Pytester,
 ) -> None:
@@ -90,6 +91,7 @@ def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
     result.stdout.fnmatch_lines_random(lines)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("ill", "told"),
     [
@@ -114,6 +116,7 @@ def lost(source: str) -> Observed[Any]:
     return Observed[Any](source=source, error="401 Unauthorized")
 
 
+@pytest.mark.extended
 def test_k3s_checks_are_unproven_when_the_api_is_unreadable(pytester: pytest.Pytester) -> None:
     dark = {name: lost(f"{name} of k1") for name in ("failing", "carried", "verified")}
     facts = cluster([], {"k1": server("10.0.0.104", **dark)})
@@ -130,6 +133,7 @@ def test_k3s_checks_are_unproven_when_the_api_is_unreadable(pytester: pytest.Pyt
     )
 
 
+@pytest.mark.extended
 def test_k3s_checks_are_skipped_without_k3s(pytester: pytest.Pytester) -> None:
     result = check(pytester, None)
     result.assert_outcomes(skipped=4)

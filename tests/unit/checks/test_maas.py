@@ -47,6 +47,7 @@ def test_maas_checks_pass_on_a_healthy_maas(pytester: pytest.Pytester) -> None:
     assert result.ret == 0
 
 
+@pytest.mark.extended
 def test_maas_checks_fail_and_print_a_fix_when_maas_is_misconfigured(
     pytester: pytest.Pytester,
 ) -> None:
@@ -76,6 +77,7 @@ def test_maas_checks_fail_and_print_a_fix_when_maas_is_misconfigured(
     )
 
 
+@pytest.mark.extended
 def test_maas_service_check_is_unproven_when_a_rack_reports_no_services(
     pytester: pytest.Pytester,
 ) -> None:
@@ -88,12 +90,14 @@ def test_maas_service_check_is_unproven_when_a_rack_reports_no_services(
     result.stdout.fnmatch_lines(["*maas racks: no state is reported for any service of maas*"])
 
 
+@pytest.mark.extended
 def test_maas_check_fails_without_a_rack_controller(pytester: pytest.Pytester) -> None:
     result = check(pytester, QUIET.model_copy(update={"racks": seen((), "maas racks")}))
     result.assert_outcomes(passed=5, failed=1)
     result.stdout.fnmatch_lines(["*no rack controller, so there is no DHCP server (maas racks)*"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("maas", "said"),
     [
@@ -114,6 +118,7 @@ def test_maas_checks_are_unproven_when_maas_is_unreachable(
     result.stdout.fnmatch_lines([said])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("racks", "name"),
     [
@@ -159,11 +164,13 @@ def services_run(
     return check(pytester, QUIET.model_copy(update={"racks": seen(racks, "racks")}))
 
 
+@pytest.mark.extended
 def test_maas_checks_pass_with_region_and_rack_on_one_machine(pytester: pytest.Pytester) -> None:
     """The region runs four of the rack's services there, and MAAS never gives their state."""
     services_run(pytester, (on_one_machine(),)).assert_outcomes(passed=6)
 
 
+@pytest.mark.extended
 def test_maas_check_fails_when_a_region_service_is_dead(pytester: pytest.Pytester) -> None:
     stopped = on_one_machine(bind9=("dead", "bind9 is currently stopped."))
     result = services_run(pytester, (stopped,))
@@ -200,6 +207,7 @@ def test_dead_dhcp_state_is_a_finding_only_if_clients_can_be_affected(
         call(EVERY["maas_services_run"], given)
 
 
+@pytest.mark.extended
 def test_maas_check_blames_a_disconnected_rack_controller_rather_than_dhcpd(
     pytester: pytest.Pytester,
 ) -> None:
@@ -210,6 +218,7 @@ def test_maas_check_blames_a_disconnected_rack_controller_rather_than_dhcpd(
     result.stdout.no_fnmatch_line("*dhcpd*.pid*")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "states",
     [{**AWAY, **STARTED}, {**AWAY, **STARTED, "rackd": ("running", "")}],
@@ -232,6 +241,7 @@ def test_maas_checks_pass_on_a_recorded_single_machine_maas(pytester: pytest.Pyt
     services_run(pytester, (alike,)).assert_outcomes(passed=6)
 
 
+@pytest.mark.extended
 def test_maas_checks_are_skipped_without_maas(pytester: pytest.Pytester) -> None:
     result = check(pytester, None, declared=False)
     result.assert_outcomes(skipped=6)

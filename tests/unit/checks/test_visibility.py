@@ -41,6 +41,7 @@ def test_host_identity_check_passes_for_two_distinct_reachable_machines(
     assert result.ret == 0
 
 
+@pytest.mark.extended
 def test_host_identity_check_fails_when_two_nodes_are_the_same_machine(
     pytester: pytest.Pytester,
 ) -> None:
@@ -50,6 +51,7 @@ def test_host_identity_check_fails_when_two_nodes_are_the_same_machine(
     result.stdout.fnmatch_lines(["*a1 and a2 are the same machine*"])
 
 
+@pytest.mark.extended
 def test_host_identity_check_is_unproven_for_unreachable_or_uninspected_hosts(
     pytester: pytest.Pytester,
 ) -> None:

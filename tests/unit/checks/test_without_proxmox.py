@@ -18,6 +18,8 @@ from tests.support.common import inline_pytest
 from tests.support.invariants.drill_evidence import document, facts, seen
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 POWER = {"power_returns": {"until": "2999-01-01", "seen": "its firmware"}}
 
 

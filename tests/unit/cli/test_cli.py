@@ -109,6 +109,7 @@ NOT_FOR_A_HOST = {
 RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("start", "unwanted"),
     [

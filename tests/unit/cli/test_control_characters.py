@@ -80,12 +80,14 @@ def test_cli_commands_escape_control_characters_in_check_messages(home: Home) ->
         assert words[0] != "verify" or "\nGO" not in done.stdout
 
 
+@pytest.mark.extended
 def test_cli_error_message_escapes_control_characters_in_a_users_argument(home: Home) -> None:
     done = home.verify("--json", f"no{HOSTILE}/out.json")
     assert "\\x1b]0;title" in done.stderr
     assert not RAW.search(done.stderr)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("color", ["yes", "no"])
 def test_pytest_output_escapes_control_characters_from_checks(
     home: Home, pytester: pytest.Pytester, color: str

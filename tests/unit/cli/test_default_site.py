@@ -142,6 +142,7 @@ def test_new_inventory_becomes_the_default_only_when_it_is_inside_the_working_di
     assert default_site().file == "home.yaml"
 
 
+@pytest.mark.extended
 def test_init_sets_the_default_inventory_of_its_folder_but_keeps_an_existing_default():
     run("init", "lab")
     assert (Path("lab") / SITE_SETTING).read_text() == "inventory/site.yaml\n"
@@ -192,6 +193,7 @@ def test_checks_directory_of_a_source_checkout_is_not_mistaken_for_custom_checks
     assert (is_source_copy(copy), is_source_copy(own)) == (True, False)
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     "command", ["verify", "doctor", "graph", "power", "addresses", "recover", "halt"]
 )

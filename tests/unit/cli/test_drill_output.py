@@ -61,6 +61,7 @@ def test_skipped_drill_prints_its_reason_exits_3_and_mentions_no_report(home):
     assert "report" not in ran.said
 
 
+@pytest.mark.extended
 def test_drill_run_ends_with_each_failure_reason_once_and_the_counts_per_verdict(home):
     (home / "test_mine.py").write_text(SCENARIOS)
     ran = drill(home, "test_mine.py", "scenarios/test_node_reboot.py::test_node_reboot")
@@ -77,6 +78,7 @@ def test_drill_run_ends_with_each_failure_reason_once_and_the_counts_per_verdict
     assert not re.search(r"(?m)^[.sFE]+( |$)|===|[\x1b\r]", ran.said)
 
 
+@pytest.mark.extended
 def test_refused_plan_only_drill_prints_impact_and_refusal_without_pytest_output(home):
     (home / "home.yaml").write_text(
         (home / "home.yaml").read_text()
@@ -92,6 +94,7 @@ def test_refused_plan_only_drill_prints_impact_and_refusal_without_pytest_output
         assert noise not in ran.said
 
 
+@pytest.mark.extended
 def test_drill_output_on_a_terminal_has_colour_a_progress_line_and_no_split_words(
     home, monkeypatch
 ):

@@ -67,6 +67,7 @@ def screen(
     ]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("full", [False, True], ids=["", "and all else"])
 @pytest.mark.parametrize("name", SITES)
 def test_verify_summary_fits_in_an_80_by_24_terminal(name: str, full: bool) -> None:
@@ -77,6 +78,7 @@ def test_verify_summary_fits_in_an_80_by_24_terminal(name: str, full: bool) -> N
     assert len(shown) < ROWS or blockers == 3, "only three whole blockers may need more rows"
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("name", SITES)
 def test_verify_summary_prints_verdict_then_blockers_then_warnings_then_the_next_step(
     name: str,

@@ -203,6 +203,7 @@ def test_graph_command_writes_json_and_svg_files(
     assert not list(tmp_path.glob("*.part"))
 
 
+@pytest.mark.extended
 def test_graph_command_with_the_all_option_prints_the_lines_that_the_summary_omits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -37,6 +37,7 @@ def test_init_keeps_the_files_of_an_existing_repository(tmp_path):
     assert {file.read_text() for file in files} == {"# mine\n"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("has_gitignore", [False, True])
 def test_git_tracks_the_project_but_not_its_record(tmp_path, has_gitignore):
     if has_gitignore:
@@ -49,6 +50,7 @@ def test_git_tracks_the_project_but_not_its_record(tmp_path, has_gitignore):
     assert not [path for path in tracked if path.startswith("reports")]
 
 
+@pytest.mark.extended
 def test_example_check_written_by_init_passes_on_a_healthy_site(pytester: pytest.Pytester) -> None:
     assert write(pytester.path) == 0
     pytester.makeconftest(CONFTEST.format(lies=""))

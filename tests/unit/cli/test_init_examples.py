@@ -64,6 +64,7 @@ def test_examples_do_not_share_a_name_with_a_shipped_scenario():
         assert not [name for name in shipped if name in " ".join(names)]
 
 
+@pytest.mark.extended
 def test_next_steps_and_the_report_environment_of_tox_work(pytester, next_steps):
     simulate, report, discover = next_steps
     assert (Path(simulate[0]).name, simulate[1:]) == ("pytest", ["--simulated"])

@@ -55,6 +55,7 @@ def test_human_output_goes_to_stdout_by_default(capsys: pytest.CaptureFixture[st
     assert capsys.readouterr() == ("for a person\n", "")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", ["-", "/dev/stdout", "/dev/fd/1"])
 def test_json_to_redirected_stdout_appends_to_the_file(tmp_path: Path, name: str) -> None:
     """``--json /dev/stdout >>history`` must neither replace that file nor cut it."""

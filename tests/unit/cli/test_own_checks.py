@@ -69,6 +69,7 @@ def test_built_in_checks_still_run_when_a_user_check_file_has_the_same_name(
     assert {test.partition("::")[0] for test in alone} == {"checks/test_last_boot.py"}
 
 
+@pytest.mark.extended
 def test_naming_one_check_file_on_the_command_line_collects_only_that_file(
     folder: pytest.Pytester,
 ) -> None:
@@ -77,6 +78,7 @@ def test_naming_one_check_file_on_the_command_line_collects_only_that_file(
     assert {test.partition("::")[0] for test in found} == {"checks/test_last_boot.py"}
 
 
+@pytest.mark.extended
 def test_no_check_is_collected_twice_in_a_source_checkout(folder: pytest.Pytester) -> None:
     folder.path.joinpath("checks").rmdir()
     folder.path.joinpath("checks").symlink_to(ROOT / "checks")
@@ -85,6 +87,7 @@ def test_no_check_is_collected_twice_in_a_source_checkout(folder: pytest.Pyteste
     assert len({test.partition("::")[0] for test in found}) == len(shipped("checks"))
 
 
+@pytest.mark.extended
 def test_built_in_scenarios_are_collected_beside_user_scenarios_only_with_shipped_all(
     folder: pytest.Pytester,
 ) -> None:
@@ -96,6 +99,7 @@ def test_built_in_scenarios_are_collected_beside_user_scenarios_only_with_shippe
     assert files(both, "blackstart/scenarios") == shipped("scenarios")
 
 
+@pytest.mark.extended
 def test_user_copy_of_a_scenario_replaces_the_shipped_one(folder: pytest.Pytester) -> None:
     folder.mkdir("scenarios")
     shutil.copy(ROOT / "scenarios/test_node_reboot.py", folder.path / "scenarios")
@@ -124,6 +128,7 @@ def finding(verdict: Verdict, problem: str = "", own: str | None = None) -> Find
 PASS, FAIL, UNPROVEN = Verdict.PASS, Verdict.FAIL, Verdict.UNPROVEN
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("ours", "theirs", "left"),
     [
@@ -199,6 +204,7 @@ def found_by(folder: pytest.Pytester, *words: str) -> dict[tuple[str, str], list
     return found
 
 
+@pytest.mark.extended
 def test_testinfra_checks_run_on_each_host_of_the_inventory(reached: pytest.Pytester) -> None:
     found = found_by(reached, "--shipped=none")
     verdicts = {key: [str(item.verdict) for item in items] for key, items in found.items()}
@@ -227,6 +233,7 @@ def test_testinfra_checks_run_on_each_host_of_the_inventory(reached: pytest.Pyte
     assert missing.claim == "It has a file that nobody has."
 
 
+@pytest.mark.extended
 def test_testinfra_hosts_option_overrides_the_inventory_hosts(reached: pytest.Pytester) -> None:
     words = ("--inventory", "lab.yaml", "checks", "--shipped=none", "-v", "-k", "passwd")
     said = inline_pytest.run(reached, *words, "--hosts=local://")
@@ -248,6 +255,7 @@ def test_node(node):
 """
 
 
+@pytest.mark.extended
 def test_check_result_for_a_target_not_in_the_inventory_applies_to_the_whole_site(
     folder: pytest.Pytester,
 ) -> None:
@@ -273,6 +281,7 @@ def test_unmarked(host, machine):
 """
 
 
+@pytest.mark.extended
 def test_user_fixture_overrides_a_blackstart_fixture_of_the_same_name(
     folder: pytest.Pytester,
 ) -> None:
@@ -281,6 +290,7 @@ def test_user_fixture_overrides_a_blackstart_fixture_of_the_same_name(
     assert [(key, item.verdict) for key, (item,) in found.items()] == [(("unmarked", "lab"), PASS)]
 
 
+@pytest.mark.extended
 def test_path_of_a_built_in_scenario_is_not_shadowed_by_a_user_scenario_of_the_same_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

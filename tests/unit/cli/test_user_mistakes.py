@@ -43,6 +43,7 @@ def test_systemd_unit_name_without_a_unit_suffix_gets_dot_service_appended(fault
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("unit", "code"), [("pihole-FTL", 0), ("pi hole", 2), ("a.target", 2)])
 def test_invalid_unit_name_gives_a_scenario_error_without_a_traceback(pytester, unit, code):
     result = simulate(pytester, unit=unit)
@@ -57,6 +58,7 @@ def test_huge_fractional_or_nan_clock_offset_raises_a_scenario_error(seconds):
         step_clock("a1", seconds)
 
 
+@pytest.mark.extended
 def test_simulated_drill_prints_that_it_assumed_a_quorum_device_for_two_nodes(pytester):
     assumed = "assumed   the cluster has a quorum device in addition to the nodes' 2 votes"
     assert assumed in simulate(pytester).stdout.str()

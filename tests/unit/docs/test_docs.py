@@ -39,6 +39,7 @@ def test_every_guard_is_described() -> None:
     assert {guard.name for guard in GUARDS} <= first_column("reference/guards.md")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("name", "page"),
     [
@@ -57,6 +58,7 @@ def test_generated_page_is_up_to_date(name: str, page: Callable[[], str]) -> Non
     assert path.read_text() == page(), f"{name} is out of date; its first line says how to renew it"
 
 
+@pytest.mark.extended
 def test_every_generated_section_is_on_exactly_one_page() -> None:
     marks = [
         it["name"]
@@ -73,6 +75,7 @@ def test_the_api_reference_has_no_private_empty_or_repeated_entries() -> None:
     assert len(records) == len(set(records)) > 1
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize("page", PAGES, ids=[str(page.relative_to(ROOT)) for page in PAGES])
 def test_commands_and_pages_that_are_named_exist(page: Path) -> None:
     text = page.read_text()
@@ -104,6 +107,7 @@ def broken_links(page: Path) -> list[str]:
     ]
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("page", PAGES, ids=[str(page.relative_to(ROOT)) for page in PAGES])
 def test_links_are_not_broken(page: Path) -> None:
     assert broken_links(page) == []
@@ -125,6 +129,7 @@ def test_an_index_links_to_every_page() -> None:
     assert set(docs.rglob("*.md")) - linked == {docs / "README.md"}
 
 
+@pytest.mark.extended
 def test_pages_that_the_source_refers_to_exist() -> None:
     folders = ("blackstart", "checks", "scenarios", "inventory", "incidents", "benchmarks")
     missing = [

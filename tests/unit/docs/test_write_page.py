@@ -20,6 +20,8 @@ from tests.support.drills.bench import Bench
 from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 BLOCKS = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
 
 

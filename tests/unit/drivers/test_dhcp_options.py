@@ -55,6 +55,7 @@ def test_malformed_option_counts_as_absent(options):
     assert parse_network_options(options) == DhcpOfferOptions()
 
 
+@pytest.mark.extended
 @given(st.dictionaries(st.sampled_from(list(REQUESTED_OPTIONS)), st.binary(max_size=80)))
 def test_any_options_parse_into_printable_text(options):
     assert "".join(parse_network_options(options).search_domains).isprintable()

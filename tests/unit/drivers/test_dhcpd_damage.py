@@ -123,6 +123,7 @@ def octets(mac: str | None, text: str) -> bool:
     return mac is None or mac in whole
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", FILES)
 @given(data=st.data())
 @settings(max_examples=300)
@@ -132,6 +133,7 @@ def test_a_changed_byte_changes_its_own_record_or_is_told(name: str, data: st.Da
     check_flip(text, read, position, data.draw(st.integers(0, 255)))
 
 
+@pytest.mark.extended
 @needs_all
 @given(position=st.integers(0, 3000), mark=st.sampled_from(b'#;{}"\\ \n,'))
 @settings(max_examples=300)
@@ -143,6 +145,7 @@ def test_a_mark_put_anywhere_is_no_way_around(position: int, mark: int) -> None:
     check_flip(text, read, position, mark)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", FILES)
 def test_every_truncation_is_the_file_as_it_was_then_or_is_told(name: str) -> None:
     text, read = FILES[name]
@@ -165,12 +168,14 @@ def strange(text: str) -> tuple[int, ...]:
     return (difference - (outside.count("{") - outside.count("}")),)
 
 
+@pytest.mark.extended
 @given(st.text(CHARACTERS, max_size=400))
 def test_text_that_is_no_such_file_at_all(text: str) -> None:
     answer(of_leases, text)
     answer(of_configuration, text)
 
 
+@pytest.mark.extended
 @given(st.text(alphabet=st.sampled_from('host lease{};"\\#\n 1.,()=:'), max_size=200))
 def test_text_of_the_grammars_own_marks(text: str) -> None:
     answer(of_leases, text)

@@ -72,6 +72,7 @@ def test_a_command_gets_a_connection_of_its_own(node: Server, api: JsonApiClient
     )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 def test_a_redirect_is_an_answer(status: int, node: Server, api: JsonApiClient) -> None:
     node.otherwise = Reply(status, "Elsewhere", location="http://[not-an-address")
@@ -87,6 +88,7 @@ def test_a_cookie_is_not_kept(node: Server, api: JsonApiClient) -> None:
     assert not any("Cookie" in asked.headers for asked in node.asked)
 
 
+@pytest.mark.extended
 def test_parallel_requests_do_not_mix(node: Server, api: JsonApiClient) -> None:
     def echo(asked: Asked) -> Reply:
         return Reply(body=asked.path.encode())

@@ -126,6 +126,7 @@ FORBIDDEN = (
 )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("reply", "kind", "words"),
     [
@@ -161,6 +162,7 @@ def test_the_apis_own_words_are_the_message(
     assert (type(error), str(error)) == (kind, words)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "body",
     [
@@ -377,6 +379,7 @@ sys.exit(3)
 """
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("call", ["nodes", "version"])
 def test_a_call_that_was_left_behind_takes_no_exit_code(
     call: str, node: Server, authority: Authority

@@ -191,6 +191,7 @@ def test_a_file_with_a_secret_that_others_may_read_is_refused(tmp_path: Path) ->
         login(written(tmp_path, home={"tokenFile": "token"}))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("context", "servers", "current", "token"),
     [
@@ -233,6 +234,7 @@ def test_a_login_of_another_kind_is_refused_with_a_way_out(
     assert "hunter22" not in said
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("spoil", "words"),
     [

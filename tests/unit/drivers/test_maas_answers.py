@@ -124,6 +124,7 @@ def test_each_reader_reads(name: str) -> None:
     assert read(answer) not in (None, ())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("name", READERS)
 @given(data=st.data())
 def test_anything_in_any_place_is_read_or_rejected(name: str, data: st.DataObject) -> None:

@@ -102,6 +102,7 @@ def test_a_redirect_is_not_followed_with_the_key(
     assert other.asked == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("status", [502, 503, 504])
 def test_a_gateways_answer_is_no_answer_of_maas(
     status: int, node: Server, api: MaasApiClient
@@ -121,6 +122,7 @@ def test_an_error_of_its_own_is_cut_to_a_line(node: Server, api: MaasApiClient) 
     assert len(str(error)) < 250
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("body", [b"<html><title>captive portal</title>", b"", b"[" * 100_000])
 def test_what_is_no_json_is_rejected(body: bytes, node: Server, api: MaasApiClient) -> None:
     node.otherwise = Reply(body=body)
@@ -242,6 +244,7 @@ def test_https_to_a_port_without_tls(plain: str, authority: Authority) -> None:
     assert result_for_error("maas", error).state is ConnectivityState.WRONG
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("says_so", [False, True])
 def test_http_to_a_port_with_tls(
     says_so: bool, node: Server, monkeypatch: pytest.MonkeyPatch
@@ -258,6 +261,7 @@ def test_http_to_a_port_with_tls(
     assert node.asked == []
 
 
+@pytest.mark.extended
 def test_what_maas_itself_refuses_over_http_stays_its_answer(
     plain: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -266,6 +266,7 @@ class TestMemory:
         assert set(value.nodes) == {"pve1"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("status", "alone"),
     [

@@ -133,6 +133,7 @@ def test_an_api_that_is_gone_leaves_everything_unknown(node: Server, api: Proxmo
     assert len(node.asked) == 1
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("reply", "booted"),
     [
@@ -186,6 +187,7 @@ def test_a_container_has_booted_when_it_has_an_address(
 CARD = {"name": "eth0", "hardware-address": "BC:24:11:75:39:4C"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "answer",
     [
@@ -216,6 +218,7 @@ def test_whoever_is_root_in_one_guest_hides_no_other(
     assert facts["good"].booted.value is True
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("name", "own"),
     [("br-lan", True), ("br-0123456789ab", False), ("docker0", False), ("docker_gwbridge", False)],

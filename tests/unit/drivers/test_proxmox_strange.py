@@ -62,6 +62,7 @@ STRANGE: dict[str, tuple[list[dict[str, Any]], str]] = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("path", STRANGE)
 def test_what_checks_look_at(path: str, alone: Server, api: ProxmoxApiClient) -> None:
     answer, fact = STRANGE[path]
@@ -81,11 +82,13 @@ def test_a_first_look_at_guests(vmid: object, alone: Server, api: ProxmoxApiClie
         survey(api)
 
 
+@pytest.mark.extended
 def test_a_first_look_at_the_rest(alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers[f"{BASE}/cluster/backup-info/not-backed-up"] = data([{"vmid": "box"}])
     assert "could not be parsed" in str(survey(api).uncovered.error)
 
 
+@pytest.mark.extended
 def test_switches_given_as_text(alone: Server, api: ProxmoxApiClient) -> None:
     alone.answers |= {
         f"{BASE}/cluster/status": data([{**PVE1, "online": "1", "local": "1"}]),

@@ -86,6 +86,7 @@ class TestTasks:
         assert node.asked == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("tasks", "finished"),
     [

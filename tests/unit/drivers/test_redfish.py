@@ -96,6 +96,7 @@ def test_a_cycle_whose_answer_was_lost_is_not_sent_again(
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "body", [b"<html>please log in</html>", b"", b"[]", b"null", b"7", b'{"Actions": null}']
 )
@@ -150,6 +151,7 @@ def test_a_timer_that_is_not_offered_is_not_assumed(
     assert posted(controller) == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("offered", [(), ("On", "ForceRestart"), ("ForceOff", "ForceRestart")])
 def test_what_may_not_come_on_again_is_not_switched_off(
     offered: tuple[str, ...], controller: Server, authority: Authority
@@ -199,6 +201,7 @@ def test_the_restore_policy(controller: Server, authority: Authority) -> None:
 ILO_5 = ("On", "ForceOff", "GracefulShutdown", "ForceRestart", "Nmi", "PushPowerButton")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("said", "policy"),
     [("PowerOn", "AlwaysOn"), ("RemainOff", "AlwaysOff"), ("Restore", "LastState")],
@@ -242,6 +245,7 @@ def test_a_list_of_commands_that_cannot_be_read_is_none(
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "target", [f"https://ilo.example.net{ACTION}", ACTION, ACTION.removeprefix("/")]
 )
@@ -254,6 +258,7 @@ def test_a_command_goes_to_this_controller_whatever_its_link_says(
     assert controller.lines()[-1] == f"POST {ACTION}"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("status", [301, 302, 307, 308])
 def test_no_redirect_is_followed_with_the_password(
     status: int, controller: Server, authority: Authority, tmp_path: Path
@@ -267,6 +272,7 @@ def test_no_redirect_is_followed_with_the_password(
     assert posted(controller) == [{"ResetType": "PowerCycle"}]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 @pytest.mark.parametrize("location", [f"{SYSTEM}/", "pve1/", f"https://127.0.0.1:PORT{SYSTEM}/"])
 def test_a_read_follows_a_redirect_within_the_origin(
@@ -278,6 +284,7 @@ def test_a_read_follows_a_redirect_within_the_origin(
     assert power(controller, authority.ca).state("pve1") == "on"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
 def test_a_command_is_repeated_only_if_the_redirect_says_it_was_not_processed(
     status: int, controller: Server, authority: Authority
@@ -291,6 +298,7 @@ def test_a_command_is_repeated_only_if_the_redirect_says_it_was_not_processed(
     assert ipmi.done == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "location",
     [
@@ -404,6 +412,7 @@ def test_the_restore_policy_of_ilo_4(controller: Server, authority: Authority) -
     assert power(controller, authority.ca).restore_policy("pve1") == "AlwaysOff"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("asked", "status", "message", "by_ipmi"),
     [

@@ -51,6 +51,7 @@ def port() -> Iterator[int]:
             transport.close()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("form", FORMS, ids=["PEM", "OpenSSH"])
 def test_a_refused_key_is_a_refused_key(port: int, form: PrivateFormat, tmp_path: Path) -> None:
     key = rsa.generate_private_key(65537, 2048)

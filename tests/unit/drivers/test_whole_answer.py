@@ -88,6 +88,7 @@ def small(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     tracemalloc.stop()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("answer", [ENDLESS, ZEROS], ids=["endless", "packed"])
 @pytest.mark.parametrize("name", DRIVERS)
 def test_an_answer_without_an_end_is_cut_off_and_said(
@@ -100,6 +101,7 @@ def test_an_answer_without_an_end_is_cut_off_and_said(
     assert tracemalloc.get_traced_memory()[1] < 12 * MIB
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", DRIVERS)
 def test_a_page_of_an_error_without_an_end_is_cut_off_too(
     name: str, node: Server, authority: Authority

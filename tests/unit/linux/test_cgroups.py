@@ -49,6 +49,7 @@ def test_outermost_owner_decides(tmp_path, root):
     assert owners == OWNERS
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("guest", GUESTS)
 def test_oom_victim_is_not_a_process_of_a_container_guest(tmp_path, guest):
     host = FakeHost(tmp_path)

@@ -33,6 +33,7 @@ def other_sources():
     }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("module", SIGNS_OF_A_COPY)
 def test_fact_is_defined_only_in_its_module(module):
     sign = re.compile(SIGNS_OF_A_COPY[module])

@@ -130,6 +130,7 @@ def test_tls_fingerprint_of_a_node_is_accepted_alone_but_rejected_together_with_
     assert answer(both) == [f"{said}; keep only one of these two entries"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "path", ["hosts", "hosts/*", "hosts/n*/mounts", "hosts/[an]*", "guests/*/config", "names/dns*"]
 )
@@ -149,6 +150,7 @@ def test_table_of_invalid_inventory_test_cases_has_over_90_uniquely_named_entrie
     assert all(case.old and case.said for case in CASES)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("case", CASES, ids=[case.name for case in CASES])
 def test_every_inventory_error_is_printed_as_one_line_with_line_number_and_remedy(
     case: Case,
@@ -165,6 +167,7 @@ def test_all_inventory_errors_are_reported_at_once() -> None:
     assert [line.split(":")[0] for line in answer(text)] == ["31", "32", "47", "52"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("secret", ["hunter2", "31415926", "0314159", "[hunter2]", "{a: hunter2}"])
 @pytest.mark.parametrize("key", ["password: env:BMC", "token: env:PVE_TOKEN"])
 def test_plaintext_secret_in_the_inventory_is_rejected_without_being_echoed(
@@ -284,6 +287,7 @@ def inventory_or_refusal(text: str) -> None:
         line.encode()
 
 
+@pytest.mark.extended
 @settings(deadline=None, max_examples=300)
 @given(st.text(CHARACTERS))
 def test_arbitrary_text_never_crashes_the_inventory_loader(text: str) -> None:
@@ -298,6 +302,7 @@ DAMAGE = (
 PIECES = st.sampled_from(DAMAGE.split("|"))
 
 
+@pytest.mark.extended
 @settings(deadline=None, max_examples=300)
 @given(st.lists(st.tuples(st.integers(0, len(RIGHT)), st.integers(0, 40), PIECES), max_size=4))
 def test_corrupted_inventory_never_crashes_the_loader(

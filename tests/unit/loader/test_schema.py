@@ -32,6 +32,7 @@ def read(path: Path) -> Any:
     return YAML(typ="safe", pure=True).load(path)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("path", SHIPPED, ids=[path.name for path in SHIPPED])
 def test_shipped_inventory_is_valid_against_the_json_schema(path: Path) -> None:
     load(path)

@@ -65,6 +65,7 @@ HARMLESS = [
 ]
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize("fix", HARMFUL + HARMLESS)
 def test_only_commands_that_need_proof_are_withdrawn(fix):
     assert is_withdrawn(fix) == (fix in HARMFUL)

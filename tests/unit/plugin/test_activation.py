@@ -49,6 +49,7 @@ def assert_unaffected(pytester, *arguments):
     assert outcome() == outcome("-p", "no:blackstart")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "arguments", ["", "-k gpu", "-k nothing", "missing.py", "--plan", "--help", "--markers"]
 )
@@ -59,6 +60,7 @@ def test_unrelated_project_is_unaffected(pytester, monkeypatch, arguments):
     assert_unaffected(pytester, *arguments.split())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("module", "arguments"),
     [
@@ -76,6 +78,7 @@ def test_unrelated_project_keeps_its_options(pytester, module, arguments):
     assert_unaffected(pytester, *arguments.split())
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("directory", ["scenarios", "deep/er"])
 def test_scenario_without_a_site_is_a_usage_error(pytester, directory):
     pytester.makepyfile(**{f"{directory}/test_own": SCENARIO})
@@ -84,6 +87,7 @@ def test_scenario_without_a_site_is_a_usage_error(pytester, directory):
     result.stdout.fnmatch_lines(["*no site is selected*"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", ["scenarios/test_own.py", "inventory/lab.yaml"])
 def test_help_lists_the_options_in_a_blackstart_project(pytester, file):
     pytester.mkdir(file.partition("/")[0])
@@ -91,6 +95,7 @@ def test_help_lists_the_options_in_a_blackstart_project(pytester, file):
     inline_pytest.run(pytester, "--help").stdout.fnmatch_lines(["*--arm=SITE*"])
 
 
+@pytest.mark.extended
 def test_invalid_inventory_is_reported_outside_a_project(pytester):
     pytester.makefile(".yaml", lab="site: [")
     result = inline_pytest.run_forked(pytester, "--inventory", "lab.yaml")
@@ -98,6 +103,7 @@ def test_invalid_inventory_is_reported_outside_a_project(pytester):
     result.stderr.fnmatch_lines(["lab.yaml:*"])
 
 
+@pytest.mark.extended
 def test_plugin_from_the_environment_overrides_fixtures(pytester, monkeypatch):
     pytester.makepyfile(
         override="import pytest\n@pytest.fixture\ndef site(): return 'mine'",
@@ -108,6 +114,7 @@ def test_plugin_from_the_environment_overrides_fixtures(pytester, monkeypatch):
     assert inline_pytest.run(pytester).ret == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "plugins",
     [
@@ -132,6 +139,7 @@ def test_inventory_goes_to_the_plugin_that_can_read_it(pytester, monkeypatch, pl
     assert pytester.runpytest_inprocess("--disable-plugin-autoload", "--inventory", file).ret == 0
 
 
+@pytest.mark.extended
 def test_import_in_a_docstring_does_not_activate_the_plugin(pytester):
     test = '"""An example:\n\nfrom blackstart import reboot\n"""\ndef test_a(): pass'
     pytester.makepyfile(conftest=OPTIONS, test_a=test)

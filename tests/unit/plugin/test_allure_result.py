@@ -8,6 +8,8 @@ import pytest
 from blackstart.reports.drill.allure_history import history_id
 from tests.support.drills.owner_project import OwnerProject
 
+pytestmark = pytest.mark.extended
+
 SCENARIOS = '''
 @pytest.fixture(scope="module")
 def shop():

@@ -3,10 +3,14 @@
 import re
 from datetime import date
 
+import pytest
+
 from blackstart.loader.inventory import parse
 from blackstart.model.site.consent_hint import consent_block
 from tests.support.drills.plugin_runner import run
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.extended
 
 HOST = """site: home
 domain: home.test

@@ -40,6 +40,7 @@ def test_host_from_before_a_reboot_works_after_it(pytester):
     result.stdout.no_fnmatch_line("*this computer in*")
 
 
+@pytest.mark.extended
 def test_command_that_is_not_simulated_is_unproven_and_runs_nowhere(pytester):
     result = run_scenario(pytester, command="touch touched")
     assert result.ret == 3
@@ -62,6 +63,7 @@ def test_unknown_name_lists_the_machines():
         drill.host("a9")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("options", "warns"), [((), True), (("--hosts=local://",), False)])
 def test_local_host_fixture_warns_unless_it_was_requested(pytester, options, warns):
     result = run_scenario(pytester, *QUIETLY, "--drill-log=log", *options, fixture="host")

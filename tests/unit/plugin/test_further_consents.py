@@ -30,6 +30,7 @@ REBOOT = {"guest-reboot": VALID}
 RESTART = {"service-restart": VALID | {"units": ["nginx"]}}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("consents", "selection", "expected"),
     [

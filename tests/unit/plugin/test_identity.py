@@ -60,6 +60,7 @@ def test_identity_does_not_depend_on_the_working_directory(project):
     assert summary.test_id == f"{SHOP}::test_survives"
 
 
+@pytest.mark.extended
 def test_copy_of_a_shipped_scenario_has_its_identity(project):
     (project.directory / "copies").mkdir()
     shutil.copy(PACKAGE / "scenarios/test_node_reboot.py", project.directory / "copies")
@@ -69,6 +70,7 @@ def test_copy_of_a_shipped_scenario_has_its_identity(project):
     assert names == [("test_node_reboot[a1]", f"scenarios/{REBOOT}")] * 2
 
 
+@pytest.mark.extended
 def test_namesake_does_not_close_a_finding_whose_drill_was_deleted(project):
     shutil.rmtree(project.run(SHOP, CANARY="fail").drills[0])
     (project.directory / SHOP).unlink()
@@ -79,6 +81,7 @@ def test_namesake_does_not_close_a_finding_whose_drill_was_deleted(project):
     assert not project.findings.open_findings
 
 
+@pytest.mark.extended
 def test_released_record_carries_over_to_the_only_test_of_its_name(project, monkeypatch):
     project.downgrade(
         project.run(SHOP, CANARY="fail").drills[0], test="test_shop.py::test_survives"
@@ -94,6 +97,7 @@ def test_released_record_carries_over_to_the_only_test_of_its_name(project, monk
     ]
 
 
+@pytest.mark.extended
 def test_released_record_of_two_namesakes_is_divided(project):
     for run in (project.run(WIKI), project.run(SHOP, CANARY="fail")):
         project.downgrade(run.drills[0], scenario="test_survives")

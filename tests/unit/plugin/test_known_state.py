@@ -23,6 +23,7 @@ from tests.support.sites.inventories import small_site
 from tests.support.verify.scripted_host import finding
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("options", "target", "code", "is_shown"),
     [
@@ -41,6 +42,7 @@ def test_drill_shows_the_blockers_of_its_target(pytester, options, target, code,
     assert (done.ret, "known NO-GO" in done.stdout.str()) == (code, is_shown)
 
 
+@pytest.mark.extended
 def test_run_stops_after_a_drill_that_left_a_guest_down(pytester):
     done = run(
         pytester, "--arm=lab", "-ka1", lies="power_swallowed=True, never_returns=frozenset({'box'})"

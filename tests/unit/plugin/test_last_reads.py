@@ -8,6 +8,8 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.last_reads import last_reads_of
 from blackstart.runtime.shipped import PACKAGE
 
+pytestmark = pytest.mark.extended
+
 SHIPPED = str(PACKAGE / "scenarios/test_node_reboot.py")
 FIXTURE = "import pytest\n@pytest.fixture(autouse=True)\ndef stop_backups(): ..."
 

@@ -15,6 +15,8 @@ from tests.support.drills.owner_project import OwnerProject
 from tests.support.drills.plugin_runner import CONFTEST
 from tests.support.verify.command_line import FEW
 
+pytestmark = pytest.mark.extended
+
 REGISTERED = "zqbare&word's/é"
 """The inventory's ``env:TOKEN``, which has no recognisable form."""
 COMMON = """

@@ -16,6 +16,7 @@ from tests.support.sites.inventories import small_site
 DRILL = ("--arm=lab", "-ktest_reboot[a1]", "--refuse-blockers")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("options", "has_record"), [(["--plan"], False), (["--unattended"], False), ([], True)]
 )
@@ -32,6 +33,7 @@ def test_plans_and_refused_drills_are_not_a_record(pytester, options, has_record
     assert json.loads(Path("list.json").read_text())["has_record"] is has_record
 
 
+@pytest.mark.extended
 def test_verify_without_findings_is_a_record(pytester):
     verified = run_of_verify([], datetime.now(UTC))
     save_findings(small_site(), pytester.path / "reports/drills", verified)

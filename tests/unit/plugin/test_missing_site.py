@@ -20,6 +20,7 @@ def no_site_variable(monkeypatch):
     monkeypatch.delenv(SITE_VARIABLE, raising=False)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("source", TESTS.values(), ids=TESTS)
 def test_run_ends_with_one_line_that_names_the_default_site(pytester, source):
     pytester.makepyfile(test_first=source, test_second=source)
@@ -30,6 +31,7 @@ def test_run_ends_with_one_line_that_names_the_default_site(pytester, source):
     assert "add --inventory 'my home.yaml'" in line
 
 
+@pytest.mark.extended
 def test_line_has_a_placeholder_without_a_default_site(pytester):
     pytester.makepyfile(test_first=SCENARIO)
     result = inline_pytest.run(pytester, "-qq")
@@ -38,6 +40,7 @@ def test_line_has_a_placeholder_without_a_default_site(pytester):
     assert "add --inventory FILE" in line
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("option", ["--simulated", "--twin"])
 def test_option_that_needs_a_site_names_the_default_site(pytester, option):
     (pytester.path / SITE_SETTING).write_text("home.yaml\n")

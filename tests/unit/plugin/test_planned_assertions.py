@@ -40,6 +40,7 @@ def run_scenario(pytester, *options, inside="pass", after="pass", teardown="pass
     return run(pytester, "test_mine.py", *options)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("code", "line"),
     [
@@ -59,6 +60,7 @@ def test_failure_after_a_planned_fault_is_one_line(pytester, code, line):
     assert not (pytester.path / "reports/drills").exists()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "after",
     [
@@ -73,6 +75,7 @@ def test_plan_is_unproven_if_a_failure_hides_a_later_fault(pytester, after):
     result.stdout.fnmatch_lines(["*test_mine.py:2?: the rest of the test was not planned*"])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("code", "exit_code"),
     [
@@ -88,6 +91,7 @@ def test_plan_hides_no_refusal_misuse_or_crash_in_a_block(pytester, code, exit_c
     assert run_scenario(pytester, "--plan", **code).ret == exit_code
 
 
+@pytest.mark.extended
 def test_assertion_fails_a_real_drill(pytester):
     result = run_scenario(pytester, "--arm=lab", inside="assert not drill.before")
     result.assert_outcomes(failed=1)

@@ -12,6 +12,8 @@ from tests.support.drills.plugin_runner import inventory_text, run
 from tests.support.paths import ROOT
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 HEAD = """
 import pytest
 from contextlib import suppress

@@ -15,6 +15,8 @@ from tests.support.drills import command_line
 from tests.support.drills.owner_project import OwnerProject
 from tests.support.servers.notification_receiver import Receiver
 
+pytestmark = pytest.mark.extended
+
 SCENARIOS = """
 def test_healthy(drill):
     with outage(drill):

@@ -14,6 +14,8 @@ from tests.support.common.private_names import (
 from tests.support.drills.plugin_runner import run
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 
 def test_only_one_shipped_module_uses_private_names_of_pytest() -> None:
     files = {

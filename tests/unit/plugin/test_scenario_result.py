@@ -13,6 +13,8 @@ from blackstart.reports.history.verifications import VerifyHistory
 from tests.support.drills.owner_project import OwnerProject
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 ROLLING = """
 def test_rolling(drill):
     for node in ("a1", "a2"):

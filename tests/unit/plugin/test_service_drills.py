@@ -55,6 +55,7 @@ def test_all_is_read_once_and_services_with_clients_come_first(
     assert runner.reads == ["a1"]
 
 
+@pytest.mark.extended
 def test_no_host_is_read_for_a_scenario_that_is_not_selected(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
@@ -62,6 +63,7 @@ def test_no_host_is_read_for_a_scenario_that_is_not_selected(
     assert runner.reads == []
 
 
+@pytest.mark.extended
 def test_consent_without_units_skips_the_drill_and_the_plan_proposes_some(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
@@ -71,6 +73,7 @@ def test_consent_without_units_skips_the_drill_and_the_plan_proposes_some(
     result.stdout.fnmatch_lines(["consent *nodes.a1*", "*units: [[]postgresql@15-main]}}"])
 
 
+@pytest.mark.extended
 def test_unreachable_host_is_unproven_even_if_a_keyword_names_a_service(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
@@ -79,6 +82,7 @@ def test_unreachable_host_is_unproven_even_if_a_keyword_names_a_service(
     result.stdout.fnmatch_lines(["*the services of a2 could not be read: no route to host*"])
 
 
+@pytest.mark.extended
 def test_misspelt_name_is_refused_and_untried_services_are_listed(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
@@ -88,6 +92,7 @@ def test_misspelt_name_is_refused_and_untried_services_are_listed(
     result.stdout.fnmatch_lines(["not tried service-restart on a1: docker, nginx, postgresql@*"])
 
 
+@pytest.mark.extended
 def test_setting_applies_to_the_hosts_that_run_and_allow_the_service(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:

@@ -31,6 +31,7 @@ def project(tmp_path):
     return project
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("options", [(), ("-qq", "--drill-log=drill.log")])
 def test_plan_lists_only_the_commands_of_the_scenario(project, options):
     run = project.run("--plan", *options)
@@ -46,12 +47,14 @@ def test_plan_lists_only_the_commands_of_the_scenario(project, options):
     assert {("verdict", "unproven"), ("plan", "true")} <= set(run.junit)
 
 
+@pytest.mark.extended
 def test_real_drill_is_real(project):
     run = project.run(REAL="1")
     assert run.exit_code == 0, run.output
     assert "your own code has run" not in run.output
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "is_custom"), [("test_orders", True), ("test_node_reboot[a1]", False)]
 )

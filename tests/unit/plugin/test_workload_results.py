@@ -15,6 +15,8 @@ from blackstart.verify.automation.metrics import metrics
 from tests.support.drills.owner_project import OwnerProject
 from tests.support.sites.inventories import small_site
 
+pytestmark = pytest.mark.extended
+
 SCENARIO = """
 from tests.support.drills.workloads import use_virtual_clock
 

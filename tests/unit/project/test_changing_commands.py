@@ -85,6 +85,7 @@ def test_command_without_a_kind_is_detected(source):
     assert unproven_commands(source)
 
 
+@pytest.mark.extended
 def test_no_module_suggests_a_change_without_a_kind():
     unproven = {}
     for file in (*ROOT.glob("blackstart/**/*.py"), *ROOT.glob("checks/*.py")):

@@ -12,10 +12,14 @@ from importlib.metadata import packages_distributions
 from itertools import chain
 from pathlib import Path
 
+import pytest
+
 from blackstart._compat.modules import current_path, moved_modules
 from blackstart._compat.table import NAMES as RENAMED
 from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
+
+pytestmark = pytest.mark.extended
 
 PACKAGE = ROOT / "blackstart"
 

@@ -92,6 +92,7 @@ def test_old_keyword_is_passed_on(monkeypatch: pytest.MonkeyPatch) -> None:
         assert mains_return_event(once_dark=True) == mains_return_event(after_outlets_off=True)
 
 
+@pytest.mark.extended
 def test_scenario_with_old_names_passes_if_warnings_are_errors(pytester: pytest.Pytester) -> None:
     pytester.makepyfile(
         test_mine=f"""{HEAD}from blackstart import everything_well

@@ -17,6 +17,8 @@ from blackstart.cli.main import COMMANDS, blackstart
 from tests.support.checks.host_boots import but
 from tests.support.common.printed_commands import CHANGES, HOLE, OWN, commands, texts, useless
 
+pytestmark = pytest.mark.extended
+
 
 def given(*tools):
     found = [(at, it) for at, text in texts() for it in commands(text) if it.tool in tools]

@@ -19,6 +19,8 @@ from blackstart._compat.table import NAMES as RENAMED
 from blackstart.drills.engine.source import MAKERS
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 LINES = Path(__file__).with_name("public_paths.txt").read_text().splitlines()
 PUBLIC = {
     module: names.split()

@@ -47,6 +47,7 @@ def test_selecting_tests_for_a_source_file_uses_imports_and_recorded_runs(
     assert [it.stem for it in tests] == expected
 
 
+@pytest.mark.extended
 def test_source_files_used_by_a_test_process_are_recorded_even_when_it_is_killed(
     tmp_path: Path,
 ) -> None:
@@ -63,6 +64,7 @@ def test_source_files_used_by_a_test_process_are_recorded_even_when_it_is_killed
     assert used == ["blackstart/pace.py", "tox.ini"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("path", "code", "output"),
     [

@@ -35,10 +35,12 @@ def test_expected_skip_is_summarised_and_passes(tmp_path):
     assert "1 need another user" in result.stdout
 
 
+@pytest.mark.extended
 def test_any_skip_fails_a_required_suite(tmp_path):
     assert run(tmp_path, "--allow-skips=none").returncode == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("options", "code"), [([], 0), (["--allow-skips=expected"], 1)])
 def test_unexpected_skip_of_a_module_is_named_and_fails_on_request(tmp_path, options, code):
     (tmp_path / "test_other.py").write_text("import pytest\npytest.importorskip('absent')")

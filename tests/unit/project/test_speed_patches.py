@@ -3,6 +3,8 @@
 import re
 import sys
 
+import pytest
+
 from tests import speed_patches
 from tests.suites import ROOT
 from tests.support.common.inline_pytest import UNUSED
@@ -58,6 +60,7 @@ def test_unpatched(pytestconfig):
 """
 
 
+@pytest.mark.extended
 def test_switch_turns_every_patch_off(tmp_path):
     (tmp_path / "test_some.py").write_text(UNPATCHED)
     command = [sys.executable, "-m", "pytest", "-pxdist.plugin", "-ptests.conftest"]
@@ -66,6 +69,7 @@ def test_switch_turns_every_patch_off(tmp_path):
     assert "1 passed" in output, output
 
 
+@pytest.mark.extended
 def test_only_one_helper_uses_private_names_of_pytest_or_its_plugins():
     helpers = [*ROOT.glob("tests/*.py"), *ROOT.glob("tests/mutation/*.py")]
     internal = re.compile(r"hypothesis\.internal|xdist\.scheduler")

@@ -9,6 +9,8 @@ import pytest
 
 from tests.unit.reports import live_session
 
+pytestmark = pytest.mark.extended
+
 Results = dict[str, dict[str, Any]]
 
 

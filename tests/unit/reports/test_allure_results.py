@@ -37,6 +37,7 @@ def made_up(tmp_path: Path, story: Story, *, files: bool = True) -> dict[str, An
     return result
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("story", "status"),
     [
@@ -83,6 +84,7 @@ def test_rebuilt_and_live_allure_results_of_a_drill_have_the_same_ids(
     assert counted[0] == counted[1]
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("without_pictures")
 def test_result_of_an_earlier_format_that_does_not_apply_is_not_shown_as_passed(tmp_path) -> None:
     absent = told.good("no-guests", "on pve1", "not applicable: no guest ran here")
@@ -93,6 +95,7 @@ def test_result_of_an_earlier_format_that_does_not_apply_is_not_shown_as_passed(
     assert "<td>n/a</td>" in page(recorded, summary_of(recorded))
 
 
+@pytest.mark.extended
 def test_allure_attachments_exist_in_the_results_directory(tmp_path: Path) -> None:
     result = made_up(tmp_path, told.FAILED)
     sources = [tmp_path / "results" / item["source"] for item in result["attachments"]]
@@ -100,6 +103,7 @@ def test_allure_attachments_exist_in_the_results_directory(tmp_path: Path) -> No
     assert all(source.stat().st_size > 0 for source in sources)
 
 
+@pytest.mark.extended
 def test_allure_environment_lists_each_component_as_real_or_a_stand_in(tmp_path: Path) -> None:
     summary = summarise(make(tmp_path, told.PASSED))
     found = environment([summary, summary], {"Python": "3.11.7"})
@@ -110,6 +114,7 @@ def test_allure_environment_lists_each_component_as_real_or_a_stand_in(tmp_path:
     assert list(found)[-1] == "Python"
 
 
+@pytest.mark.extended
 def test_allure_environment_lists_a_component_as_real_and_stand_in_if_drills_differ(
     tmp_path: Path,
 ) -> None:
@@ -119,6 +124,7 @@ def test_allure_environment_lists_a_component_as_real_and_stand_in_if_drills_dif
     assert found["k3s API"] == "stand-in, real"
 
 
+@pytest.mark.extended
 def test_simulated_component_is_marked_in_the_allure_environment_and_detailed_in_the_html(
     tmp_path: Path,
 ) -> None:
@@ -131,6 +137,7 @@ def test_simulated_component_is_marked_in_the_allure_environment_and_detailed_in
     assert "MAAS API on maas (its DHCP is &lt;real&gt;)" in html_description(summary, directory)
 
 
+@pytest.mark.extended
 def test_allure_environment_categories_and_executor_files_are_written(tmp_path: Path) -> None:
     summary = summarise(make(tmp_path / "drills", told.PASSED))
     write_metadata(tmp_path, [summary], {"a:b=c d": "x"})
@@ -141,6 +148,7 @@ def test_allure_environment_categories_and_executor_files_are_written(tmp_path: 
     assert json.loads((tmp_path / "executor.json").read_text())["reportName"] == "blackstart"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("message", "category"),
     [
@@ -159,6 +167,7 @@ def test_refused_and_unproven_drills_each_get_their_own_allure_category(
     assert matching[0].startswith(category)
 
 
+@pytest.mark.extended
 def test_allure_category_patterns_are_valid_javascript_regular_expressions() -> None:
     # Allure 3 ends with exit code 0 and writes no report when one is not.
     assert not [rule for rule in CATEGORIES if "(?s)" in rule.get("messageRegex", "")]

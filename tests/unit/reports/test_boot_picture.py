@@ -84,6 +84,7 @@ def test_boot_cycle_is_drawn_in_thick_lines_with_its_evidence() -> None:
     assert all(x.get_linewidth() < 1 for x in arrows if x not in thick)
 
 
+@pytest.mark.extended
 def test_component_that_never_starts_is_hatched_and_labelled_in_the_boot_graph() -> None:
     figure = drawn(SITES["3"])
     boxes = [x for x in figure.axes[0].patches if isinstance(x, FancyBboxPatch) and x.get_hatch()]
@@ -97,6 +98,7 @@ def test_unobserved_component_has_a_question_mark_in_the_boot_graph() -> None:
     assert "? starts guests" in texts(drawn(SITES["unseen"]))
 
 
+@pytest.mark.extended
 def test_boot_graph_image_is_reproducible_byte_for_byte(tmp_path: Path) -> None:
     for name in ("one.svg", "other.svg"):
         draw(told(SITES["10"]), tmp_path / name)

@@ -6,6 +6,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from blackstart.drills.safety.journal import FILE_NAME, DrillJournal
 from blackstart.model.results.verdict import MEASURED, Judgement, Verdict
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastOperation
@@ -49,6 +51,7 @@ def test_recovery_history_lists_cold_starts_first_and_then_newest_first(tmp_path
     assert order == ["030000", "000000", "020000", "010000"]
 
 
+@pytest.mark.extended
 def test_recovery_history_ignores_unreadable_drills_and_other_sites(tmp_path: Path) -> None:
     assert boot_recovery_history("rack", tmp_path / "nowhere") == ()
     drill(tmp_path, 1)  # nobody knows for how long it was held
@@ -84,6 +87,7 @@ def test_past_drill_is_loaded_with_measurements_guest_configuration_and_forecast
     assert (past.placed, past.settings) == ({"maas": "pve1"}, {"maas": {"startup": "order=1,up=5"}})
 
 
+@pytest.mark.extended
 def test_past_drills_list_excludes_simulated_incomplete_and_corrupt_drills(tmp_path: Path) -> None:
     first = drill(tmp_path, 1, withheld_s=0.0, steps={STEP: {"of": "another version"}})
     (first / "facts-before.json").write_text("[")
@@ -103,6 +107,7 @@ def test_boot_time_of_a_restored_guest_is_read_from_its_journal_step(tmp_path: P
     assert past.measured.seen["copy/maas"].recovery_midpoint_s == 125.5
 
 
+@pytest.mark.extended
 def test_boot_time_of_a_restored_guest_is_read_from_the_text_of_a_release(tmp_path: Path) -> None:
     took = "restored, booted and serving after at most 2m05s"
     judged = Judgement(

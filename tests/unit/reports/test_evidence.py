@@ -97,6 +97,7 @@ def test_evidence_pack_has_the_drill_files_and_its_position_in_the_drill_history
     assert {"drill/journal.jsonl", "drill/samples.json", "drill/summary.json"} <= set(whole)
 
 
+@pytest.mark.extended
 def test_evidence_pack_lists_the_findings_of_the_site_with_owner_and_date(
     folder: Path, whole: object
 ) -> None:
@@ -167,6 +168,7 @@ def test_evidence_verification_detects_a_site_name_that_differs_from_the_journal
         verify_pack({**whole, MANIFEST: json.dumps(manifest).encode()})
 
 
+@pytest.mark.extended
 def test_deleted_failed_drill_leaves_a_gap_in_the_evidence_chain(tmp_path: Path) -> None:
     made = drills(tmp_path)
     shutil.rmtree(made[1])
@@ -199,6 +201,7 @@ def test_evidence_summary_with_the_wording_of_another_version_still_verifies(
     assert verify_pack(with_summary(whole, summary)).site == "rack"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "change",
     [
@@ -240,6 +243,7 @@ def test_compressed_evidence_pack_is_rejected_as_a_possible_zip_bomb(tmp_path: P
         unzip(tmp_path / "bomb.zip")
 
 
+@pytest.mark.extended
 def test_signature_check_detects_a_rewritten_evidence_manifest(
     whole: dict[str, bytes], key: Path, folder: Path
 ) -> None:
@@ -301,6 +305,7 @@ def test_evidence_command_creates_and_verifies_a_pack(
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("option", "encoding", "outcome"),
     [

@@ -16,6 +16,8 @@ from blackstart.errors import BlackstartError
 from blackstart.reports.evidence.pack import MANIFEST, as_zip, pack, unzip, verify_pack
 from tests.support.reports.drill_directory import Story, make
 
+pytestmark = pytest.mark.extended
+
 DRILLS = 12
 BYTES, EDITS = 6000, 1000
 """Of each kind: 10,000 together."""

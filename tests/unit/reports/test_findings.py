@@ -213,6 +213,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[
     return call
 
 
+@pytest.mark.extended
 def test_findings_command_assigns_an_owner_and_reports_overdue_findings(
     run: Callable[..., tuple[int, str]],
 ) -> None:

@@ -9,6 +9,7 @@ from blackstart.reports.drill.summary import summarise
 from tests.support.reports.drill_directory import Story, make
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("verdict", [Verdict.PASS, Verdict.FAIL])
 def test_summary_says_everything_recovered_only_if_every_host_came_back(tmp_path, verdict):
     judgement = Judgement(name="came-back", target="pve1", verdict=verdict, reason="compared")

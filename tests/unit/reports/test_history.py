@@ -60,6 +60,7 @@ def test_history_flags_a_recovery_that_is_slower_than_the_usual_range(
     assert (line.newest_drill.verdict, line.verdict, found.verdict) == (PASS, FAIL, FAIL)
 
 
+@pytest.mark.extended
 def test_history_does_not_flag_a_recovery_within_the_usual_range(
     rack: Inventory, tmp_path: Path
 ) -> None:
@@ -145,6 +146,7 @@ def test_history_lists_allowed_faults_that_were_never_drilled(
     assert none - {(item.target, item.fault) for item in some.undrilled} == {("pve1", "reboot")}
 
 
+@pytest.mark.extended
 def test_history_command_reports_drills_that_need_attention_and_writes_json_and_svg(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -182,6 +184,7 @@ def test_history_command_reports_drills_that_need_attention_and_writes_json_and_
     assert Path("history.svg").read_text().startswith("<?xml")
 
 
+@pytest.mark.extended
 def test_history_chart_is_not_drawn_without_a_recovery_time(
     rack: Inventory, tmp_path: Path
 ) -> None:

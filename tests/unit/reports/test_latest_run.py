@@ -34,6 +34,7 @@ def latest_run():
     return latest_run_of(overview.page(contents, overview.AllureLinks(), datetime.now(UTC)))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("with_results", [(), (0,), (1,), (1, 2), (0, 1, 2)], ids=str)
 def test_run_id_decides_whichever_allure_results_exist(site, with_results):
     drills = [
@@ -52,6 +53,7 @@ def test_damaged_drill_makes_its_run_unproven(site):
     assert latest_run() == "UNPROVEN 2 drills: 1 unproven, 1 passed"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("interval_s", "last", "expected"),
     [
@@ -77,6 +79,7 @@ def test_xdist_workers_share_the_run_id():
     assert [*map(_run_id, workers)] == ["1f", "1f"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("runs", "ending"),
     [

@@ -48,6 +48,7 @@ def result(home: Path, name: str, status: str, message: str = "", drill: str = "
     (home / "results" / f"{name}-result.json").write_text(json.dumps(document))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("held_s", [20.0, 0.0])
 def test_every_report_page_says_that_recovery_time_excludes_the_fault_duration(
     tmp_path: Path, held_s: float
@@ -61,6 +62,7 @@ def test_every_report_page_says_that_recovery_time_excludes_the_fault_duration(
         assert ("excludes" in text) == bool(held_s)
 
 
+@pytest.mark.extended
 def test_overview_lists_unreverted_faults_first_and_then_failures(tmp_path: Path) -> None:
     stories = (
         told.FAILED,
@@ -84,6 +86,7 @@ def test_overview_lists_unreverted_faults_first_and_then_failures(tmp_path: Path
     assert "refused, nothing was changed: consent: no" in text
 
 
+@pytest.mark.extended
 def test_overview_shows_the_outage_of_each_target_with_failures_first(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.FAILED)
     above, _, card = shown(tmp_path).partition("</article>")[0].partition('<table class="track">')
@@ -101,6 +104,7 @@ def test_overview_shows_the_outage_of_each_target_with_failures_first(tmp_path: 
     ]
 
 
+@pytest.mark.extended
 def test_overview_does_not_count_a_target_with_a_broken_probe_as_having_stayed_up(
     tmp_path: Path,
 ) -> None:
@@ -111,6 +115,7 @@ def test_overview_does_not_count_a_target_with_a_broken_probe_as_having_stayed_u
     assert "8 stayed up" in text
 
 
+@pytest.mark.extended
 def test_overview_shows_actual_and_allowed_time_when_a_recovery_exceeds_its_time_budget(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -121,6 +126,7 @@ def test_overview_shows_actual_and_allowed_time_when_a_recovery_exceeds_its_time
     assert "Recovered in 83s, TOO LATE: budget 60s" in text
 
 
+@pytest.mark.extended
 def test_overview_escapes_html_and_control_characters_in_check_results(tmp_path: Path) -> None:
     wrong = Judgement(name="guests-boot", target=ODD, verdict=Verdict.FAIL, reason=ODD)
     make(tmp_path / "drills", Story(extra=(wrong,)))
@@ -133,6 +139,7 @@ def test_overview_escapes_html_and_control_characters_in_check_results(tmp_path:
     )
 
 
+@pytest.mark.extended
 def test_overview_shows_fail_if_the_scenario_failed_after_its_drill_passed(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", told.PASSED)
     result(tmp_path, "own", "failed", "AssertionError: the printer is away", drill.name)
@@ -141,6 +148,7 @@ def test_overview_shows_fail_if_the_scenario_failed_after_its_drill_passed(tmp_p
     assert "the scenario ended with: the printer is away" in text
 
 
+@pytest.mark.extended
 def test_overview_counts_non_drill_tests_and_lists_the_failed_and_unproven_ones(
     tmp_path: Path,
 ) -> None:
@@ -160,6 +168,7 @@ def test_overview_counts_non_drill_tests_and_lists_the_failed_and_unproven_ones(
     assert "Skipped tests: 1." in text
 
 
+@pytest.mark.extended
 def test_overview_shows_unreadable_drill_records_as_unproven(tmp_path: Path) -> None:
     make(tmp_path / "drills", told.PASSED)
     damaged = make(tmp_path / "drills", told.PASSED, 1)
@@ -173,6 +182,7 @@ def test_overview_shows_unreadable_drill_records_as_unproven(tmp_path: Path) -> 
     assert "files cannot be read" in text
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("text", ["", '{"uuid": "1", "na', "[1]"])
 def test_overview_shows_a_partly_written_result_as_unproven(tmp_path: Path, text: str) -> None:
     result(tmp_path, "whole", "passed")
@@ -180,6 +190,7 @@ def test_overview_shows_a_partly_written_result_as_unproven(tmp_path: Path, text
     assert headings(shown(tmp_path))[0] == "UNPROVEN 2 tests: 1 unproven, 1 passed"
 
 
+@pytest.mark.extended
 def test_only_a_conclusive_drill_supersedes_an_earlier_one_in_the_overview(tmp_path: Path) -> None:
     """Without results of a run, the page has the last drills, each as it stands today."""
     for number, story in enumerate((told.FAILED, told.PASSED, told.FAILED, told.REFUSED)):
@@ -189,6 +200,7 @@ def test_only_a_conclusive_drill_supersedes_an_earlier_one_in_the_overview(tmp_p
     assert [drill.verdict.value for drill in found.earlier] == ["fail", "pass"]
 
 
+@pytest.mark.extended
 def test_overview_keeps_repeated_drills_of_the_same_run(tmp_path: Path) -> None:
     for number, story in enumerate((told.FAILED, told.PASSED)):
         drill = make(tmp_path / "drills", story, number)
@@ -196,6 +208,7 @@ def test_overview_keeps_repeated_drills_of_the_same_run(tmp_path: Path) -> None:
     assert headings(shown(tmp_path))[0] == "FAIL 2 drills: 1 failed, 1 passed"
 
 
+@pytest.mark.extended
 def test_overview_lists_every_drill_of_a_large_run(tmp_path: Path) -> None:
     for number in range(4):
         drill = make(tmp_path / "drills", told.REFUSED, number)
@@ -206,6 +219,7 @@ def test_overview_lists_every_drill_of_a_large_run(tmp_path: Path) -> None:
     assert len(set(re.findall('href="drills/.*?"', shown(tmp_path)))) == 4
 
 
+@pytest.mark.extended
 def test_overview_labels_a_simulated_drill_next_to_the_verdict(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -215,6 +229,7 @@ def test_overview_labels_a_simulated_drill_next_to_the_verdict(
     assert headings(shown(tmp_path))[1] == "PASS SIMULATED Reboot of pve1"
 
 
+@pytest.mark.extended
 def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_path: Path) -> None:
     drill = make(tmp_path / "drills", Story(node="a#b"))
     own = f"drills/{drill.name.replace('#', '%23')}.html"
@@ -225,6 +240,7 @@ def test_overview_links_each_drill_to_its_own_page_and_its_allure_result(tmp_pat
     assert "no usable Node.js" in text
 
 
+@pytest.mark.extended
 def test_overview_lists_real_and_simulated_components_separately_for_each_site(
     tmp_path: Path,
 ) -> None:

@@ -100,6 +100,7 @@ def test_status_page_shows_hosts_history_and_findings_worst_first() -> None:
     assert "<li>pve1: power-cut" in page
 
 
+@pytest.mark.extended
 def test_status_page_is_self_contained_and_escapes_its_text(home: Path, rack: Inventory) -> None:
     monitoring.write_page([rack], home / "reports/drills", home / "safe.html")
     page = (home / "safe.html").read_text()
@@ -109,6 +110,7 @@ def test_status_page_is_self_contained_and_escapes_its_text(home: Path, rack: In
     assert re.search(r"https?://", page) is None, "it asks no other server"
 
 
+@pytest.mark.extended
 def test_status_page_for_several_sites_lists_the_worst_first(home: Path, rack: Inventory) -> None:
     other = rack.model_copy(update={"site": "home"})
     files = {"home": "home.yaml"}
@@ -121,6 +123,7 @@ def test_status_page_for_several_sites_lists_the_worst_first(home: Path, rack: I
     assert isinstance(done.exception, UsageError)
 
 
+@pytest.mark.extended
 def test_status_page_is_rewritten_after_each_drill(home: Path, rack: Inventory) -> None:
     declared = rack.model_copy(update={"page": str(home / "own.html")})
     monitoring.publish_results(declared, home / "reports/drills")

@@ -99,6 +99,7 @@ def test_timeline_draws_the_lower_bound_of_an_outage_dark_and_the_upper_bound_li
         assert phase in shown
 
 
+@pytest.mark.extended
 def test_timeline_does_not_draw_unsampled_time_as_up(tmp_path: Path) -> None:
     story = Story(silent=(20.0, 26.0), broken={"icmp nas1": "no permission for ICMP"})
     figure = timeline_of(make(tmp_path, story))
@@ -109,12 +110,14 @@ def test_timeline_does_not_draw_unsampled_time_as_up(tmp_path: Path) -> None:
     assert (began, ended) == (pytest.approx(19.9, abs=0.2), pytest.approx(26.0, abs=0.2))
 
 
+@pytest.mark.extended
 def test_timeline_keeps_its_row_height_with_thirty_rows(tmp_path: Path) -> None:
     few = timeline_of(make(tmp_path, Story(), 0)).get_figheight()
     many = timeline_of(make(tmp_path, Story(more_guests=14), 1)).get_figheight()
     assert many - few == pytest.approx(14 * timeline.ROW_IN)
 
 
+@pytest.mark.extended
 def test_recovery_chart_shows_the_measured_and_the_allowed_recovery_time(tmp_path: Path) -> None:
     directory = make(tmp_path, told.FAILED)
     summary = summarise(directory)
@@ -130,6 +133,7 @@ def test_recovery_chart_shows_the_measured_and_the_allowed_recovery_time(tmp_pat
     assert "> 94s of 3m00s: not recovered" in texts(figure)
 
 
+@pytest.mark.extended
 def test_drill_charts_are_reproducible_byte_for_byte(tmp_path: Path) -> None:
     directory = make(tmp_path, told.PASSED)
     write_files(directory)
@@ -140,6 +144,7 @@ def test_drill_charts_are_reproducible_byte_for_byte(tmp_path: Path) -> None:
     assert not list(directory.glob(".*"))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("story", [told.REFUSED, told.CRASHED], ids=["refused", "crashed"])
 def test_drill_without_probe_samples_has_no_charts(tmp_path: Path, story: Story) -> None:
     directory = make(tmp_path, story)
@@ -148,6 +153,7 @@ def test_drill_without_probe_samples_has_no_charts(tmp_path: Path, story: Story)
     assert recovery.draw(directory, summary) is None
 
 
+@pytest.mark.extended
 def test_writing_charts_for_a_missing_drill_directory_raises_journal_error(tmp_path: Path) -> None:
     with pytest.raises(JournalError, match="cannot read"):
         EvidenceFileWriter().drill_end(tmp_path / "nowhere")

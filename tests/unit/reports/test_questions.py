@@ -148,6 +148,7 @@ def test_result_of_an_earlier_version_gets_its_rows_from_the_counts_and_keeps_it
     assert coverage.model_dump(mode="json") == counts | {"not_compared": []}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("defect", "title"),
     [

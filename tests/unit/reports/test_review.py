@@ -84,6 +84,7 @@ def test_headline_claims_no_more_than_the_status_page(site):
     assert "The inventory of home cannot be loaded, so only its drills count" in overview()
 
 
+@pytest.mark.extended
 def test_passed_drills_on_the_rack_are_a_pass_whatever_another_site_has_failed(site):
     other = load_cpu(site, "app", change=failing("ledger"))
     write_result(make(DRILLS, stories.PASSED), RESULTS)
@@ -127,6 +128,7 @@ def test_closed_finding_keeps_its_cause_repair_and_retest(site):
     assert "ledger.service has failed" in (HTML / f"drills/{failed}.html").read_text()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("runs", "expected"),
     [
@@ -153,6 +155,7 @@ def test_chart_has_each_recovery_time_against_the_budget_that_applied(site):
     assert "8m00s" not in page
 
 
+@pytest.mark.extended
 def test_chart_omits_a_budget_that_is_far_above_every_recovery_time(site):
     budget_s = INVENTORY.nodes["app"].boot_budget
     for share in (0.1, 0.2):
@@ -184,6 +187,7 @@ def test_trend_of_recovery_times(times, expected):
     assert describe_trend(line).startswith(expected)
 
 
+@pytest.mark.extended
 def test_only_pages_of_new_or_changed_drills_are_written(site):
     kept, damaged = (DRILLS / load_cpu(site, "app") for _ in range(2))
     overview()
@@ -194,6 +198,7 @@ def test_only_pages_of_new_or_changed_drills_are_written(site):
     assert "cannot be read" in (HTML / drill_pages.page_url(damaged.name)).read_text()
 
 
+@pytest.mark.extended
 def test_cache_changes_no_result_and_hides_no_damage(site, monkeypatch):
     first = site.nas_outage(300, change=failing("ledger"))
     site.nas_outage(20, back_s={"nfs-server": 4})
@@ -212,6 +217,7 @@ def test_cache_changes_no_result_and_hides_no_damage(site, monkeypatch):
     assert find_open_faults(DRILLS, "home").unread
 
 
+@pytest.mark.extended
 def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
     reason = (
         "came-back [mon]: prometheus-alertmanager.service has failed: prometheus-alertmanager: "
@@ -227,6 +233,7 @@ def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
     assert shorten_reason("with level=5 source=nas: lost") == "with level=5 source=nas: lost"
 
 
+@pytest.mark.extended
 def test_refusal_after_a_pass_is_not_green_in_allure_and_asks_for_no_verify(tmp_path):
     for number, story in enumerate((stories.PASSED, stories.REFUSED)):
         make(DRILLS, story, number)

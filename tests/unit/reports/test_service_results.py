@@ -70,6 +70,7 @@ def change_findings(change):
     store.update_under_lock(store.findings_file(DRILLS, "home"), lambda _: changed)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "failure",
     [ASSERTION, LOST_WRITES, judged("testinfra"), judged("alert-fires")],
@@ -120,6 +121,7 @@ def test_failure_that_another_drill_of_the_test_caused_is_unproven(site):
     assert shop()[0] == "unproven"
 
 
+@pytest.mark.extended
 def test_unproven_drill_outranks_a_pass_but_not_a_failure(site):
     reboot(site)
     kill_shop(site)
@@ -132,6 +134,7 @@ def test_unproven_drill_outranks_a_pass_but_not_a_failure(site):
     assert shop() == ("FAIL", FAILED)
 
 
+@pytest.mark.extended
 def test_only_a_retest_that_closes_the_finding_clears_the_failure(site):
     kill_shop(site, extra=LOST_WRITES, values=lasting(300))
     kill_shop(site, "test_other", extra=KEPT_WRITES, values=lasting(300))
@@ -149,6 +152,7 @@ def test_loss_is_cleared_by_another_scenario_that_closes_its_finding(site):
     assert shop()[0] == "survived, not timed"
 
 
+@pytest.mark.extended
 def test_table_keeps_a_failure_that_no_longer_blocks(site):
     kill_shop(site, extra=LOST_WRITES)
     entry = "accept: [{check: drill_data_survives, target: jobs, reason: cache, until: 2099-01-01}]"

@@ -67,6 +67,7 @@ def test_terminal_lists_skipped_comparisons_even_for_a_guest_outside_the_drill_t
     assert LabelledOutputLine("gaps", "router: not compared: answers: no Python") in result
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("earlier", "newest", "comparable", "slower"),
     [

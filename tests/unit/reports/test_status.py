@@ -169,6 +169,7 @@ def test_power_outage_forecast_shows_the_error_and_fix_for_each_unreachable_host
     assert "calibrate" not in page
 
 
+@pytest.mark.extended
 def test_site_status_is_pass_when_every_host_passed_a_drill():
     for number, node in enumerate(RACK.nodes):
         drilled(1, number, node=node, downs={f"icmp {node}": (9.0, 40.0)})
@@ -188,6 +189,7 @@ def test_twin_result_stays_on_the_status_page_after_runs_without_a_twin():
     assert tile.endswith(f"Twin pass {NOW - timedelta(days=2):%Y-%m-%d} Drill not run")
 
 
+@pytest.mark.extended
 def test_status_page_keeps_a_twin_failure_and_its_fix_after_verify_passes_without_a_twin():
     failed = finding("pve1", FAIL, loss.BOOTS, fix="update-initramfs -u")
     verified(failed, twins=["pve1"], days_ago=2)
@@ -212,6 +214,7 @@ def test_every_twin_check_name_is_classified_as_originating_from_a_twin():
     assert all(FindingOrigin.from_check_name(name) is FindingOrigin.TWIN for name in loss.CLAIMS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("verdict", "state"), [(FAIL, "Not safe"), (UNPROVEN, "Unproven")])
 def test_old_passed_drill_does_not_override_a_current_failed_or_unproven_check(verdict, state):
     drilled(30)
@@ -222,12 +225,14 @@ def test_old_passed_drill_does_not_override_a_current_failed_or_unproven_check(v
     assert done.exit_code == 0
 
 
+@pytest.mark.extended
 def test_passing_checks_do_not_clear_a_failed_drill_from_the_status():
     drilled(30, extra=(Judgement(name="services", target="web", verdict=FAIL, reason="down"),))
     verified()
     assert history()[2]["pve1"].startswith("Failed a drill")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "drill",
     [
@@ -250,6 +255,7 @@ def test_cold_start_drill_marks_only_hosts_that_went_down_as_recovered():
     assert came_back == ["pve1", "pve2"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "file", ["verify/rack.json", "verify/history/rack.json", "findings/rack.json"]
 )
@@ -269,6 +275,7 @@ def test_status_page_escapes_text_from_a_host():
     assert texts(page, "finding")[0].count("<script>alert('x')</script>") == 2
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("found", "word"),
     [
@@ -292,6 +299,7 @@ def test_verification_log_is_owner_only_and_limited_in_size(monkeypatch):
     assert file.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("seconds", "text"),
     [(5, "just now"), (3599, "59 min ago"), (86400, "1 day ago"), (-900, "in the future")],

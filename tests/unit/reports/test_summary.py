@@ -65,6 +65,7 @@ def test_summary_json_of_a_failed_drill_has_its_results_and_classified_differenc
     assert "hosts/pve1/uptime_s" not in classes, "volatile facts are noise"
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("step", "where"),
     [
@@ -137,6 +138,7 @@ def test_unreadable_probe_samples_leave_recovery_unproven(tmp_path: Path) -> Non
     assert guest(summary, "maas").within is None
 
 
+@pytest.mark.extended
 def test_broken_probe_leaves_its_guest_unproven(tmp_path: Path) -> None:
     summary = told_as(tmp_path, Story(broken={"icmp app1": "no permission for ICMP"}))
     app1 = guest(summary, "app1")
@@ -152,6 +154,7 @@ def test_long_sampling_gap_leaves_the_recovery_of_guests_unproven(tmp_path: Path
     assert guest(summary, "app1").within is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("down", "within", "note"),
     [
@@ -167,6 +170,7 @@ def test_summary_says_whether_a_guest_recovered_within_its_budget(
     assert (found.within, found.note) == (within, note)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("back", "within", "note"),
     [

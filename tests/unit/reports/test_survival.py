@@ -229,6 +229,7 @@ def test_result_from_before_a_change_is_old(site: StoredSite) -> None:
     assert not results_of(table, "nas-stop")["ledger"][0].changed
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("file", "owner"),
     [

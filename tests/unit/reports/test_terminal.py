@@ -59,6 +59,7 @@ def test_terminal_summary_names_each_failed_invariant_and_the_retest(
     assert line(found, "next").startswith("next      blackstart drill 'scenarios/")
 
 
+@pytest.mark.extended
 def test_more_than_five_blockers_are_counted_not_listed(tmp_path: Path) -> None:
     extra = tuple(
         told.FAILED.extra[0].model_copy(update={"target": f"guest{number}"}) for number in range(7)
@@ -69,6 +70,7 @@ def test_more_than_five_blockers_are_counted_not_listed(tmp_path: Path) -> None:
     assert "          ... and 2 more invariants did not pass; see summary.json" in found
 
 
+@pytest.mark.extended
 def test_summary_lists_every_loss_and_five_results_of_each_other_invariant(tmp_path: Path) -> None:
     names = (CAME_BACK, "guests-boot", "mounts-answer")
     extra = tuple(
@@ -116,6 +118,7 @@ def test_summary_of_a_crashed_drill_shows_the_unreverted_fault_and_how_to_revert
     assert "journalctl" in line(found, "next")
 
 
+@pytest.mark.extended
 def test_fault_without_effect_is_shown_as_unconfirmed_and_unproven(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.DID_NOT_BITE))
     assert line(found, "effect") == "effect    not confirmed: pve1 runs on, boot id 3f2a0c1e"
@@ -123,6 +126,7 @@ def test_fault_without_effect_is_shown_as_unconfirmed_and_unproven(tmp_path: Pat
     assert "test_node_reboot.py::test_node_reboot[pve1]" in line(found, "next")
 
 
+@pytest.mark.extended
 def test_without_a_terminal_there_is_no_colour_and_no_wrapping(tmp_path: Path) -> None:
     found = shown(make(tmp_path, Story(more_guests=14)), Console(file=io.StringIO(), width=40))
     assert len(found) == 13
@@ -130,6 +134,7 @@ def test_without_a_terminal_there_is_no_colour_and_no_wrapping(tmp_path: Path) -
     assert max(len(text) for text in found) > 100
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("width", [40, 80])
 def test_drill_report_wraps_to_the_terminal_width_with_a_hanging_indent(
     tmp_path: Path, width: int
@@ -143,6 +148,7 @@ def test_drill_report_wraps_to_the_terminal_width_with_a_hanging_indent(
     assert all(text.startswith(" " * 10) or text[:9].strip() for text in plain)
 
 
+@pytest.mark.extended
 def test_no_color_variable_disables_coloured_output(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,6 +161,7 @@ def test_no_color_variable_disables_coloured_output(
     assert any("\x1b[1;31" in text for text in coloured)
 
 
+@pytest.mark.extended
 def test_terminal_without_unicode_support_gets_ascii_output(tmp_path: Path) -> None:
     raw = io.BytesIO()
     file = io.TextIOWrapper(raw, encoding="ascii")
@@ -164,6 +171,7 @@ def test_terminal_without_unicode_support_gets_ascii_output(tmp_path: Path) -> N
     assert b"http web <=80s" in raw.getvalue()
 
 
+@pytest.mark.extended
 def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: Path) -> None:
     console = Console(file=io.StringIO())
     DrillSummaryPrinter(console).drill_end(tmp_path)
@@ -171,6 +179,7 @@ def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: 
     assert console.file.getvalue().startswith("error     the result of the drill cannot be shown: ")
 
 
+@pytest.mark.extended
 def test_suggested_rerun_command_selects_the_drill_by_name_and_repeats_the_inventory_options(
     tmp_path: Path,
 ) -> None:

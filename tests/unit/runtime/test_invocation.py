@@ -49,6 +49,7 @@ def test_the_rack_needs_no_name():
         assert (blackstart_command("recover"), inventory_file()) == ("blackstart recover", None)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("setting", [("PATH", "/usr/bin:/bin"), ("TOX_ENV_DIR", sys.prefix)])
 def test_the_program_is_found_by_a_shell_without_its_environment(monkeypatch, setting):
     monkeypatch.setenv(*setting)
@@ -76,6 +77,7 @@ def home(tmp_path: Path) -> Path:
     return tmp_path
 
 
+@pytest.mark.extended
 def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home, monkeypatch):
     # Record a failed installation of Allure, so that the drill does not download it.
     monkeypatch.setenv("XDG_CACHE_HOME", str(home / "cache"))
@@ -88,6 +90,7 @@ def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home, monkeypatch):
     assert "ERROR" not in ran.said
 
 
+@pytest.mark.extended
 def test_a_journal_names_its_inventory_for_every_directory(home):
     ran = run(home, "blackstart", "drill", "--inventory=lab.yaml", "--simulated")
     assert str(home / "lab.yaml") in (ran.drills[0] / "journal.jsonl").read_text()

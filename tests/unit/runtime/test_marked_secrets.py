@@ -21,7 +21,7 @@ from tests.support.verify.command_line import FEW, Home
 
 MARK = "canary"
 # Apprise loads all of its services, and one imports a module that Python is about to drop.
-pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
+pytestmark = [pytest.mark.extended, pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")]
 LIES = (
     f"config={{'cipassword': '{MARK}-guest', 'description': 'api_key: {MARK}-note'}}, "
     "not_onboot=frozenset({'box'})"

@@ -88,6 +88,7 @@ SECRET = st.text("abcXYZ019!?+*_.@/", min_size=6, max_size=20).filter(
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("shape", SHAPES)
 @given(secret=SECRET)
 def test_no_shape_hides_a_secret(shape: str, secret: str) -> None:
@@ -98,6 +99,7 @@ def test_no_shape_hides_a_secret(shape: str, secret: str) -> None:
     assert secret not in "".join(redact_config_lines([line]))
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", COMMANDS)
 @given(secret=SECRET)
 def test_no_command_of_a_rescue_note_does(command: str, secret: str) -> None:
@@ -150,6 +152,7 @@ def skeleton(value: Any) -> Any:
     return "" if isinstance(value, str) else value
 
 
+@pytest.mark.extended
 @given(JSON)
 def test_only_texts_change_and_once(value: Any) -> None:
     clean = without_secrets(value)
@@ -219,6 +222,7 @@ def talkative(world: SimulatedSiteState, secret: str) -> SiteDrivers:
     return replace(circumstances_of(honest, notes={"nas1": notes}), facts=facts)
 
 
+@pytest.mark.extended
 @settings(max_examples=2, phases=[Phase.generate])
 @given(secret=st.text("qrstuvXYZ", min_size=8, max_size=12))
 def test_no_file_of_a_drill_shows_one(

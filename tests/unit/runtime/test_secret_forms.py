@@ -55,6 +55,7 @@ ORDINARY = (
 )
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("form", FORMS)
 @settings(max_examples=5)
 @given(suffix=st.text("abXY019_-", min_size=6, max_size=30))
@@ -67,6 +68,7 @@ def test_secret_is_masked_once_in_any_encoding(form, suffix):
         assert mask(masked) == masked
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("text", ORDINARY)
 def test_ordinary_text_is_unchanged(text):
     assert mask(text) == text
@@ -74,6 +76,7 @@ def test_ordinary_text_is_unchanged(text):
     assert without_secrets(data) == data
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize("form", FORMS)
 def test_json_stays_valid(form):
     line = json.dumps({"message": form.replace("@S", "zqsecret"), "note": "password: ", "n": 1})
@@ -98,6 +101,7 @@ def test_registered_secret_does_not_match_the_placeholder():
     assert mask(mask("a secret")) == "a <secret>"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "unit", ["a", "token=", "password='", "//a:", "'", "\\", "mysql ", "[", " "]
 )

@@ -35,6 +35,7 @@ from tests.support.drills.harness import Harness
 __all__ = ["compared"]  # fixtures
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("case", CASES)
 def test_restored_guest_fails_for_lost_data_but_not_for_differences_due_to_backup_age(
     compared, case: str

@@ -57,6 +57,7 @@ def test_temporary_guest_is_restored_from_backup_started_and_destroyed_without_l
     assert node.holds(DESTROY.command()), "it can be repeated"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("whose", ["name: web\n", "#blackstart-copy-x2-9000\n", f"#{MARK}0\n"])
 def test_restore_test_never_starts_or_destroys_an_unrelated_guest_with_the_same_vmid(
     node: Node, whose: str
@@ -83,6 +84,7 @@ def test_partly_restored_guest_is_not_started_and_is_destroyed_with_its_disks(no
     assert not Path(node.here(claim_file_path(MARK))).exists()
 
 
+@pytest.mark.extended
 def test_restored_guest_that_fails_to_start_is_logged_without_aborting_the_other_guests(
     node: Node,
 ) -> None:
@@ -107,6 +109,7 @@ def test_hanging_start_of_a_restored_guest_is_reported_as_a_timeout(node: Node) 
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("text", ["memory: 128\n", "memory: 128\nlock: create", "name: web\n"])
 def test_restore_test_leaves_alone_a_guest_created_concurrently_under_its_vmid(
     node: Node, text: str
@@ -129,6 +132,7 @@ def test_removal_of_a_restored_guest_is_not_confirmed_while_etc_pve_is_unavailab
     assert not node.holds(RESTORE.possible())
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("before", "after", "why"),
     [
@@ -178,6 +182,7 @@ def test_restored_container_keeps_its_mac_but_loses_its_production_bridge_and_vl
     assert kept == {"net0": "name=eth0,hwaddr=BC:24:11:00:00:02,ip=dhcp,type=veth"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("line", "why"),
     [

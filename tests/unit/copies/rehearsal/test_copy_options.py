@@ -40,6 +40,7 @@ def started_with(node: Node, start: StartRestoredGuestStep) -> str:
     return node.guest.read_text().partition(DISK[start.tool])[2].strip()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("tool", "entry", "left"),
     [
@@ -71,6 +72,7 @@ def test_unsafe_config_options_are_removed_before_a_restored_guest_starts(
     assert started_with(node, start) == left
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("tool", "entries"),
     [
@@ -91,6 +93,7 @@ def test_restored_guest_keeps_config_options_that_do_not_touch_host_resources(
     assert started_with(node, start) == entries
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("section", ["PENDING", "pve:pending", "before-upgrade"])
 def test_pending_and_snapshot_sections_are_removed_from_the_restored_guest_config(
     tmp_path: Path, section: str
@@ -107,6 +110,7 @@ def test_cleanup_of_a_restored_guest_config_deletes_only_options_that_are_presen
     assert "set 9000 --delete ivshmem\n" in node.said
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("volume", "own"),
     [

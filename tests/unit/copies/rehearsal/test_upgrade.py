@@ -68,6 +68,7 @@ def test_upgrade_trial_runs_no_command_in_a_guest_that_is_not_marked_as_a_test_c
     assert not (host / "ran").exists()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("damaged", [False, True])
 def test_file_transfer_into_a_guest_survives_a_repeated_chunk_and_detects_corruption(
     host: Path, damaged: bool

@@ -138,6 +138,7 @@ def test_cause_of_a_failed_unit_is_the_programs_error_line_rather_than_a_systemd
     assert (len(loss.evidence), loss.lack) == (len(journal) + 1, None)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("line", "options", "reason"),
     [

@@ -49,6 +49,7 @@ def overwrite(image, offset, data):
         file.write(data)
 
 
+@pytest.mark.extended(keep=1)
 def test_block_cache_returns_disk_content_and_picks_up_changed_blocks_only_after_refresh(
     image, streams
 ):
@@ -80,6 +81,7 @@ def test_block_cache_wait_time_does_not_double_count_concurrent_reads(image, mon
         assert ([it.result() for it in waits], cache.waited_s) == ([False, False], 7)
 
 
+@pytest.mark.extended(keep=1)
 def test_remote_disk_reader_opens_the_disk_read_only(image, streams):
     with cache_of(image, streams) as cache:
         read(cache, 0, 512)
@@ -90,6 +92,7 @@ def test_remote_disk_reader_opens_the_disk_read_only(image, streams):
     wait_until(lambda: streams.processes[0].returncode is not None)
 
 
+@pytest.mark.extended
 def test_disk_reader_reconnects_and_returns_data_after_its_connection_breaks(image):
     streams = LocalStreams()
     with cache_of(image, streams) as cache:
@@ -99,6 +102,7 @@ def test_disk_reader_reconnects_and_returns_data_after_its_connection_breaks(ima
         assert len(streams.processes) == 2
 
 
+@pytest.mark.extended
 def test_disk_read_raises_unproven_when_reconnecting_to_the_host_fails(image, monkeypatch):
     monkeypatch.setattr(reader, "RECONNECT_DELAYS_S", (0.0, 0.0))
     streams = LocalStreams()
@@ -137,6 +141,7 @@ def test_block_cache_reads_ahead_only_for_sequential_reads(image):
         assert 19 * CHUNK < cache.fetched <= 27 * CHUNK
 
 
+@pytest.mark.extended
 def test_block_cache_marks_the_superblock_of_a_running_md_array_as_clean(image):
     superblock = bytearray(260)
     struct.pack_into("<I", superblock, 0, 0xA92B4EFC)
@@ -148,6 +153,7 @@ def test_block_cache_marks_the_superblock_of_a_running_md_array_as_clean(image):
         assert cache.changed() == []
 
 
+@pytest.mark.extended
 def test_saved_block_cache_is_owner_only_and_changed_or_corrupt_blocks_are_fetched_again(
     image, tmp_path
 ):
@@ -165,6 +171,7 @@ def test_saved_block_cache_is_owner_only_and_changed_or_corrupt_blocks_are_fetch
         assert cache.fetched == 2 * CHUNK
 
 
+@pytest.mark.extended
 def test_interrupted_twin_keeps_its_blocks_and_those_of_the_earlier_run(image, tmp_path):
     caches = stored.OpenBlockCaches(tmp_path / "records", tmp_path / "kept")
     with cache_of(image) as cache, caches.using(cache, "host"):
@@ -177,6 +184,7 @@ def test_interrupted_twin_keeps_its_blocks_and_those_of_the_earlier_run(image, t
             assert all(map(later.export, [(0, 2), (0, 9)]))
 
 
+@pytest.mark.extended
 def test_prefetch_list_stores_only_block_numbers_and_loads_as_empty_when_truncated(image, tmp_path):
     file = tmp_path / "records/host.chunks"
     with cache_of(image) as cache:

@@ -127,6 +127,7 @@ def test_changed_http_status_is_explained_with_both_statuses_and_the_servers_log
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("status", "unanswered", "reason"),
     [

@@ -75,6 +75,7 @@ def test_twin_network_tcp_connection_delivers_all_data_when_frames_are_dropped(p
         evaluate("DROP_EVERY.insert(0, 0)")
 
 
+@pytest.mark.extended
 def test_twin_network_tcp_connection_carries_data_over_ipv6():
     with kernel_peer(f"{SETUP}address add 2001:db8::10/64 dev eth0 nodad\n") as (network, _):
         assert echoes(network.connect("2001:db8::10", 7, 30), 5000)
@@ -98,6 +99,7 @@ def test_twin_cannot_connect_to_the_local_machine_or_to_an_outside_network(peer)
     assert "198.51.100.7" in network.unanswered
 
 
+@pytest.mark.extended
 def test_probes_of_declared_services_and_dns_names_report_those_that_fail_in_the_twin(peer):
     inventory = Inventory.model_validate(
         {

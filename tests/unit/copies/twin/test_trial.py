@@ -97,6 +97,7 @@ def twin_with_slow_disks(*boots):
     return twin
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("boots", "verdict"),
     [

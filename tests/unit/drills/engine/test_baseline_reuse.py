@@ -88,6 +88,7 @@ def test_baseline_needs_fewer_reads_after_a_recent_drill(  # noqa: PLR0917
     assert second.records["box"].before.varying == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lies", "verdict"),
     [

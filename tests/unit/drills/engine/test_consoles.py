@@ -110,6 +110,7 @@ def test_host_stuck_in_boot_is_power_cycled_only_after_the_undo_command_was_sent
     assert made.world.nodes["a1"].boot == 3
 
 
+@pytest.mark.extended
 def test_host_stuck_in_boot_twice_is_power_cycled_once_and_the_fault_stays_unreverted(
     tmp_path: Path,
 ) -> None:

@@ -22,6 +22,7 @@ from tests.support.drills.bench import Bench
 from tests.support.sites.inventories import small_site
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fault", [reboot("a1"), power_cut("a1"), power_cut("a2")])
 def test_drill_passes_and_saves_evidence_when_the_site_recovers(
     tmp_path: Path, fault: RebootFault
@@ -37,6 +38,7 @@ def test_drill_passes_and_saves_evidence_when_the_site_recovers(
     assert bench.watcher.ended == [tmp_path / "drills" / "one"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lies", "fault"),
     [
@@ -55,6 +57,7 @@ def test_drill_is_unproven_when_the_fault_had_no_effect(
     assert bench.open == 0
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lies", "named"),
     [
@@ -102,6 +105,7 @@ def test_drill_does_not_wait_for_a_guest_that_its_node_did_not_start(tmp_path: P
     )
 
 
+@pytest.mark.extended
 def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_limit(
     tmp_path: Path,
 ) -> None:
@@ -113,6 +117,7 @@ def test_drill_stops_waiting_and_fails_once_a_guest_exceeds_its_recovery_time_li
     assert bench.world.clock.monotonic() - began < 120 + 5 + 60  # its budget, hold; not 300
 
 
+@pytest.mark.extended
 def test_boot_that_never_finishes_fails_the_drill_and_blocks_the_next_drill(tmp_path: Path) -> None:
     bench = Bench(tmp_path, SimulatedSiteState(small_site(), SimulatedFailures(never_settles=True)))
     with pytest.raises(DrillFailed, match="revert could not be confirmed"):
@@ -162,6 +167,7 @@ def test_drill_is_refused_when_a_guest_is_already_down_before_the_fault(tmp_path
     assert world.nodes["a1"].boot == 1
 
 
+@pytest.mark.extended
 def test_drill_is_unproven_when_a_guest_was_not_probed(tmp_path: Path) -> None:
     failures = SimulatedFailures(blind=frozenset({"guest/box"}))
     bench = Bench(tmp_path, SimulatedSiteState(small_site(), failures))
@@ -173,6 +179,7 @@ class Boom(Exception):
     """Something unforeseen in a scenario."""
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("error", "raised", "verdict"),
     [

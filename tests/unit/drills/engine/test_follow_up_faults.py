@@ -70,6 +70,7 @@ def test_drill_is_unproven_when_its_second_fault_had_no_effect(tmp_path: Path) -
     assert not one.open()
 
 
+@pytest.mark.extended
 def test_second_fault_is_not_injected_when_the_first_had_no_effect(tmp_path: Path) -> None:
     one = harness(tmp_path, SimulatedFailures(swallowed=frozenset({"restart-unit"})))
     assert one.run(FIRST, then=[reboot_guest("k1")]) == "unproven"
@@ -127,6 +128,7 @@ def ended_by_others(world: SimulatedSiteState) -> None:
     world.hosts["box"].pending.clear()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop"])
 def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
     tmp_path: Path, family: str
@@ -145,6 +147,7 @@ def test_drill_is_unproven_when_someone_else_reverts_the_fault_early(
     assert not one.open()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("family", ["nas-block", "nas-stop", "nas-stale", "guest-stop", "memory"])
 def test_fault_is_confirmed_to_be_still_active_at_the_end_of_its_planned_duration(
     tmp_path: Path, family: str
@@ -156,6 +159,7 @@ def test_fault_is_confirmed_to_be_still_active_at_the_end_of_its_planned_duratio
     assert asked.at >= one.journal().of("fault.active")[0].at + 20.0
 
 
+@pytest.mark.extended
 def test_outage_outside_the_blast_radius_makes_the_drill_unproven(
     tmp_path: Path,
 ) -> None:
@@ -189,6 +193,7 @@ def test_fault_that_ends_before_its_planned_duration_is_unproven_and_still_clean
     assert not one.open()
 
 
+@pytest.mark.extended
 def test_drill_passes_when_a_node_reboot_is_chained_after_a_service_restart(tmp_path: Path) -> None:
     """Its new boot is the second fault's, and no undeclared change."""
     one = harness(tmp_path)
@@ -196,12 +201,14 @@ def test_drill_passes_when_a_node_reboot_is_chained_after_a_service_restart(tmp_
     assert "boot a1" in one.world.bitten
 
 
+@pytest.mark.extended
 def test_lease_renewal_is_not_injected_when_the_dhcp_server_stays_down(tmp_path: Path) -> None:
     one = harness(tmp_path, SimulatedFailures(stays_down=frozenset(FIRST.units)))
     assert one.run(FIRST, then=[renew_lease("box")]) == "fail"
     assert "renew-lease box" not in one.world.bitten
 
 
+@pytest.mark.extended
 def test_drill_reports_both_an_unanswered_dhcp_renewal_and_a_lost_reservation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

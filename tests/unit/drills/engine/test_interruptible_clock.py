@@ -138,6 +138,7 @@ def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_pa
     assert not drill_leftovers(world)
 
 
+@pytest.mark.extended
 def test_drill_continues_when_only_one_of_two_redundant_dns_servers_is_down(tmp_path: Path) -> None:
     world = SimulatedSiteState(shared_site(), SimulatedFailures(guests_die={"dns1": 15.0}))
     harness = Harness(tmp_path, world)

@@ -15,6 +15,7 @@ from tests.support.drills.harness import Harness
 GLOBAL, LOCAL = "2001:db8:1::5", "fd00::5"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("after", "verdict", "reason"),
     [

@@ -86,6 +86,7 @@ class FaultTimer(Measurement):
         yield Judgement(name="short", target=evidence.target, verdict=verdict, reason="timed")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("hold_s", "verdict"), [(1, "pass"), (20, "fail")])
 def test_added_measurement_decides_the_verdict(harness, register, hold_s, verdict):
     register(FaultTimer)
@@ -123,6 +124,7 @@ def test_measurement_that_is_judged_first_precedes_the_invariants(harness, regis
     assert judgements(harness)[0] == ("short", "pass")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("error", "ending", "later_hooks"),
     [
@@ -140,6 +142,7 @@ def test_fault_that_ends_early_is_not_judged_by_default(
     assert {"on_hold_end", "wait", "judge"} & {*calls} == later_hooks
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "error",
     [
@@ -166,6 +169,7 @@ def test_no_hook_runs_between_an_early_end_and_the_undo(harness, register, monke
     assert calls.count("close") == 1
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("error", [RuntimeError("a defect"), KeyboardInterrupt()], ids=repr)
 @pytest.mark.parametrize("hook", HOOKS)
 def test_error_in_any_hook_leaves_no_fault_and_no_pass(harness, register, monkeypatch, hook, error):

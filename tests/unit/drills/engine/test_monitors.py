@@ -103,6 +103,7 @@ def test_sample_from_before_the_last_services_return_does_not_count(tmp_path, mo
     assert "no sample since the recovery" in summary_of(lab.recorded).monitors.gaps[0]
 
 
+@pytest.mark.extended
 def test_drill_that_fails_early_ends_the_silence_and_reports_the_alert(tmp_path, monkeypatch):
     lab = Lab(tmp_path, monkeypatch, silence=True)
     lab.holds = False

@@ -69,6 +69,7 @@ def test_recover_command_reverts_the_fault_and_reports_a_read_only_drill_log(
     assert not harness.open()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("after", range(6))
 def test_recover_command_reverts_the_fault_when_the_disk_fills_while_logging(
     harness: Harness, after: int
@@ -155,6 +156,7 @@ def full_disk() -> int:
     return os.open("/dev/full", os.O_WRONLY)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("stream", "said"), [(closed_pipe, "Broken pipe"), (full_disk, "No space left on device")]
 )
@@ -181,6 +183,7 @@ def test_background_printer_prints_lines_in_the_order_they_were_queued() -> None
     assert CliRunner().invoke(talk).output.split() == [str(number) for number in range(100)]
 
 
+@pytest.mark.extended
 def test_background_printer_does_not_block_on_a_paused_terminal() -> None:
     """Ctrl-S: the pipe is full and not read until the work is done."""
     script = """

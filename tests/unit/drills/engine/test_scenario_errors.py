@@ -435,6 +435,7 @@ WRONG = {
 }
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", WRONG)
 def test_invalid_scenario_is_rejected_with_its_line_number_before_any_fault_is_injected(
@@ -539,6 +540,7 @@ RIGHT = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("plan_only", [True, False], ids=["plan", "armed"])
 @pytest.mark.parametrize("name", RIGHT)
 def test_valid_scenario_injects_its_fault_except_in_a_dry_run(
@@ -637,6 +639,7 @@ ONLY_THEN = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", ONLY_THEN)
 def test_scenario_error_during_a_fault_reverts_the_fault_and_leaves_the_drill_unproven(
     scene: Scene, name: str
@@ -688,6 +691,7 @@ CAUGHT = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", CAUGHT)
 def test_scenario_that_catches_the_drill_error_does_not_pass(scene: Scene, name: str) -> None:
     body, kind = CAUGHT[name]
@@ -705,6 +709,7 @@ def test_recovery_check_listed_twice_in_a_scenario_gives_one_verdict_per_guest(
     assert sorted(targets) == ["box", "dns1", "dns2", "k1"]
 
 
+@pytest.mark.extended
 def test_consecutive_drills_in_one_scenario_have_separate_verdicts(scene: Scene) -> None:
     scene.run(RIGHT["one after the other"].lstrip("\n"))
     told = {

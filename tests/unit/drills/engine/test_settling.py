@@ -81,6 +81,7 @@ def test_settled_site_is_read_once():
     assert settled.clock.monotonic() < settling.POLL_S
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("timeout_s", [0, 3, 11])
 def test_four_lost_items_take_one_settle_time_and_one_round_of_reads(timeout_s):
     broken = Site(timeout_s, **dict.fromkeys(ITEMS, inf))
@@ -90,6 +91,7 @@ def test_four_lost_items_take_one_settle_time_and_one_round_of_reads(timeout_s):
     assert all(broken.reads.count(item) >= 2 for item in ITEMS)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("timeout_s", [0, 11])
 @pytest.mark.parametrize("item", ITEMS)
 def test_item_that_returns_just_before_the_deadline_passes(item, timeout_s):
@@ -97,6 +99,7 @@ def test_item_that_returns_just_before_the_deadline_passes(item, timeout_s):
     assert late.settle() == tuple(other for other in ITEMS if other != item)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("item", ITEMS[1:])
 def test_item_gets_no_new_settle_time_after_the_snapshot_has_settled(item):
     late = Site(snapshot=SETTLE_S - 10, **{item: SETTLE_S + 10})
@@ -118,6 +121,7 @@ def test_server_that_refused_before_the_site_had_settled_gets_one_more_query():
     assert starting.reads.count("maas") == 2
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("count", "names"), [(MAX_LISTED, "5 to"), (MAX_LISTED + 2, "5 and 2 more")]
 )
@@ -130,6 +134,7 @@ def test_wait_is_reported_every_30_seconds(monkeypatch, count, names):
     assert [*map(str, unsettled.notes)] == expected
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("path", "after", "waited_s"),
     [

@@ -174,6 +174,7 @@ def test_refused_controller_removes_only_its_own_leases(lab, host):
     assert file.read_text() == FOREIGN_LEASE
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("options", [{"plan_only": True}, {"armed": None}, {"armed": "other"}])
 def test_plan_and_unarmed_drill_only_read(lab, options):
     lab.acquire("server", **options)
@@ -201,6 +202,7 @@ def test_verify_names_the_holder_without_control_characters(lab):
     assert lab.leased_hosts() == {"app"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fields", ["boot 39 60", "earlier 100 60", "boot 101 60", "boot 09 x", ""])
 def test_expired_or_damaged_lease_is_replaced(lab, fields):
     file = lab.write("db", LEASE, FOREIGN_LEASE.replace("boot 100 60", fields))
@@ -208,6 +210,7 @@ def test_expired_or_damaged_lease_is_replaced(lab, fields):
     assert file.read_text().endswith("for it's $HOME again\n")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("host", ["app", "router"])
 def test_dead_man_timer_on_any_node_refuses_until_it_is_gone_or_waived(lab, host):
     timer = lab.write(host, TIMER, "")
@@ -277,6 +280,7 @@ def test_no_fault_is_injected_if_the_lease_is_lost_during_the_baseline(lab, monk
     assert lab.leased_hosts() == {"a1"}
 
 
+@pytest.mark.extended
 def test_halt_aborts_another_controllers_drill_and_blocks_it_until_resume(lab, cli):
     lease = lab.acquire("server")
     assert "halted the drill of " in cli(commands.halt, "--why", "visitors")

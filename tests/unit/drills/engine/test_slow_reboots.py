@@ -93,6 +93,7 @@ def test_guest_that_delays_the_shutdown_is_the_only_cause_of_the_late_guests(run
     assert "guests-boot [" not in output
 
 
+@pytest.mark.extended
 def test_guest_that_never_returns_is_lost_beside_the_late_ones(run_drill):
     summary, output = run_drill(190, FORCED, never_returns={"box"})
     box = failures_of(summary)["guests-boot", "box"]
@@ -102,6 +103,7 @@ def test_guest_that_never_returns_is_lost_beside_the_late_ones(run_drill):
     assert "late: box" not in failures_of(summary)["reboot-time", "a1"].evidence
 
 
+@pytest.mark.extended
 def test_slow_boot_is_not_blamed_on_the_shutdown(run_drill):
     summary, output = run_drill(190, shutdown(8, {"box": 5}))
     assert "a1 took 8.0s to shut down, and 3m3" in output
@@ -109,12 +111,14 @@ def test_slow_boot_is_not_blamed_on_the_shutdown(run_drill):
     assert "systemd-analyze" in failures_of(summary)["reboot-time", "a1"].fix
 
 
+@pytest.mark.extended
 def test_late_guests_are_awaited_without_a_journal(run_drill):
     summary, output = run_drill(190)
     assert len(finding_ids(summary)) == 1
     assert "to come back" in output
 
 
+@pytest.mark.extended
 def test_node_that_misses_its_boot_budget_names_the_delay(run_drill):
     summary, _ = run_drill(370, shutdown(370, {"box": 183}))
     failure = failures_of(summary)["reboot-time", "a1"]
@@ -128,6 +132,7 @@ def test_forced_stop_within_the_budgets_is_a_warning(run_drill):
     assert "warning a1: the virtual machine box (101) was stopped by force" in output
 
 
+@pytest.mark.extended
 def test_guest_that_is_slow_by_itself_is_late_without_another_cause(run_drill):
     summary, _ = run_drill(0, shutdown(8), slow={"box": 93})
     box = failures_of(summary)["guests-boot", "box"]

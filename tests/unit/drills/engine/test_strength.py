@@ -87,6 +87,7 @@ def test_setting_beyond_the_consent_is_refused_before_arming(tmp_path, limits, s
     assert "deadman.arming" not in harness.steps()
 
 
+@pytest.mark.extended
 def test_hold_of_a_scenario_needs_no_limit_and_counts_as_its_duration(tmp_path):
     harness = harness_with(tmp_path)
     drill = drill_with(harness)
@@ -118,6 +119,7 @@ def test_unforeseen_hold_ends_at_the_limit_as_unproven(tmp_path, wait):
     assert summarise(harness.drills / "one").fault_duration_s < 70
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("assertion_holds", [True, False])
 def test_dead_man_ends_a_fault_at_the_limit_while_the_block_sleeps(tmp_path, assertion_holds):
     harness = harness_with(tmp_path, max_duration=20.0)
@@ -137,12 +139,14 @@ def test_dead_man_ends_a_fault_at_the_limit_while_the_block_sleeps(tmp_path, ass
     assert differences_from_initial_state(harness.world) == ()
 
 
+@pytest.mark.extended
 def test_block_may_assert_after_a_hold_of_the_whole_limit(tmp_path):
     harness = harness_with(tmp_path, max_duration=20.0)
     fault = fill_disk("box", "80%")
     assert harness.run(fault, hold_s=20, body=lambda _: harness.world.clock.sleep(8)) == "pass"
 
 
+@pytest.mark.extended
 def test_halt_ends_a_long_fault(tmp_path):
     harness = harness_with(tmp_path, max_duration=3600.0)
 
@@ -157,6 +161,7 @@ def test_halt_ends_a_long_fault(tmp_path):
     assert not differences_from_initial_state(harness.world)
 
 
+@pytest.mark.extended
 def test_weaker_passes_do_not_permit_a_stronger_drill_unattended(tmp_path):
     harness = harness_with(tmp_path, max_duration=600.0)
     for name in "abc":
@@ -166,6 +171,7 @@ def test_weaker_passes_do_not_permit_a_stronger_drill_unattended(tmp_path):
     assert fill(harness, "e", duration=2.0, unattended=True).verdict == "pass"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("fault", "settings", "fields"),
     [
@@ -182,6 +188,7 @@ def test_fault_applies_its_own_parameters(tmp_path, fault, settings, fields):
     assert tuned.hold_s == 0
 
 
+@pytest.mark.extended
 def test_setting_that_a_fault_does_not_take_is_reported(tmp_path):
     drill = drill_with(harness_with(tmp_path), settings={"duration": 60.0})
     tuned = tune(drill.site, drill.options, reboot("a1"), FaultBlockDuration())

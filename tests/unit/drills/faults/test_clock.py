@@ -137,6 +137,7 @@ def test_clock_fault_pauses_the_chronyd_of_a_snap_until_the_clock_is_restored() 
     assert fault.plan(site).undo == (RestoreClockStep(), ResumeSnapChronydStep())
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("cgroup", "is_found"),
     [

@@ -40,6 +40,7 @@ def test_cold_start_powers_off_all_nodes_and_bmc_timers_power_the_nas_on_last(
     assert bench.left_open() == 0
 
 
+@pytest.mark.extended
 def test_cold_start_time_without_power_does_not_count_against_the_recovery_time_limit(
     tmp_path: Path,
 ) -> None:
@@ -61,6 +62,7 @@ def with_mount() -> Inventory:
     return whole().model_copy(update={"mounts": {"data": NfsMount.model_validate(declared)}})
 
 
+@pytest.mark.extended
 def test_cold_start_time_limit_excludes_the_planned_nas_delay_but_not_a_slow_nas_boot(
     tmp_path: Path,
 ) -> None:
@@ -111,6 +113,7 @@ def test_cold_start_is_unproven_and_names_a_node_that_ignored_power_off(tmp_path
     assert bench.left_open() == 0
 
 
+@pytest.mark.extended
 def test_cold_start_powers_on_a_node_whose_bmc_timer_failed_and_is_unproven(
     tmp_path: Path,
 ) -> None:
@@ -151,6 +154,7 @@ def killed(tmp_path: Path) -> tuple[Bench, FaultPlan]:
     return bench, PLAN.validate_json(PLAN.dump_json(plan))
 
 
+@pytest.mark.extended
 def test_cold_start_does_not_query_the_nas_for_guest_autostart(tmp_path: Path) -> None:
     asked: list[str] = []
 
@@ -191,6 +195,7 @@ def test_recovering_an_interrupted_cold_start_powers_on_nodes_that_are_still_off
     assert "switched on by blackstart, not by itself: a1" in proof.detail
 
 
+@pytest.mark.extended
 def test_halt_command_during_a_cold_start_powers_the_nodes_on_early(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     until = bench.world.clock.now + 10.0
@@ -217,6 +222,7 @@ class ClaimsOff(SimulatedPowerDriver):
         self.world.commands.append((host, CUT))
 
 
+@pytest.mark.extended
 def test_cold_start_fails_when_the_bmc_keeps_reporting_power_off_for_a_running_node(
     tmp_path: Path,
 ) -> None:
@@ -229,6 +235,7 @@ def test_cold_start_fails_when_the_bmc_keeps_reporting_power_off_for_a_running_n
     assert bench.left_open() == 1
 
 
+@pytest.mark.extended
 def test_cold_start_fails_and_stays_unreverted_when_a_node_never_finishes_booting(
     tmp_path: Path,
 ) -> None:
@@ -247,6 +254,7 @@ class Slow(SimulatedPowerDriver):
         self.world.clock.sleep(20.0)
 
 
+@pytest.mark.extended
 def test_cold_start_is_unproven_when_nodes_were_never_off_together(tmp_path: Path) -> None:
     bench = Bench(tmp_path, power=Slow)
     with pytest.raises(DrillUnproven, match="took 60 s: the first machine was on again"):
@@ -254,6 +262,7 @@ def test_cold_start_is_unproven_when_nodes_were_never_off_together(tmp_path: Pat
     assert bench.left_open() == 0
 
 
+@pytest.mark.extended
 def test_cold_start_manual_recovery_commands_power_on_the_nas_first(tmp_path: Path) -> None:
     rescue = cold_start("lab").plan(Bench(tmp_path).site).manual_undo_commands
     assert rescue[0] == (
@@ -263,6 +272,7 @@ def test_cold_start_manual_recovery_commands_power_on_the_nas_first(tmp_path: Pa
     assert len(rescue) == len(MACHINES)
 
 
+@pytest.mark.extended
 def test_cold_start_manual_recovery_commands_use_ipmitool_for_ipmi_nodes(tmp_path: Path) -> None:
     site, login = whole(), {"address": "10.0.0.220", "user": "ops", "password": "env:BMC"}
     ipmi = Ipmi.model_validate(login)

@@ -140,6 +140,7 @@ class Node:
         return done.stdout.strip()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "root"),
     [

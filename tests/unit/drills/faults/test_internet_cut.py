@@ -65,6 +65,7 @@ def survey(tmp_path):
     return plan
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("address", "is_reachable"),
     [
@@ -106,6 +107,7 @@ def test_bridges_are_cut_only_if_they_belong_to_containers(survey):
     assert "pihole" in plan.notices[0]
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("login", "lines", "problem"),
     [
@@ -144,6 +146,7 @@ def test_cluster_that_spans_the_internet_is_refused(survey, monkeypatch, host, a
     assert problem in refusal if problem else refusal is None
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("mount", "file", "is_refused"),
     [

@@ -98,6 +98,7 @@ def planned(fault: NasFault, site: SiteDrivers) -> FaultPlan:
     return PLAN.validate_python(PLAN.dump_python(plan, mode="json"))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", ALL)
 def test_nas_faults_break_client_mounts_and_their_undo_restores_the_exports_exactly(
     machine: NasMachine, make: Callable[[str], NasFault]
@@ -117,6 +118,7 @@ def test_nas_faults_break_client_mounts_and_their_undo_restores_the_exports_exac
     assert nas.probe_mount(site, site.inventory.mounts["vms"]).state == "answers"
 
 
+@pytest.mark.extended
 def test_evidence_of_a_nas_fault_says_for_every_client_mount_that_it_hangs_or_is_stale(
     machine: NasMachine,
 ) -> None:
@@ -140,6 +142,7 @@ def test_evidence_of_a_nas_fault_says_for_every_client_mount_that_it_hangs_or_is
     }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", ALL)
 def test_nas_fault_is_not_confirmed_when_all_mounts_still_respond(
     machine: NasMachine, make: Callable[[str], NasFault]
@@ -165,6 +168,7 @@ def test_nas_fault_is_not_confirmed_when_one_mount_still_responds(machine: NasMa
     assert "mount/media on box still answers" in proof.detail
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", ALL)
 def test_nas_fault_is_not_confirmed_when_a_client_is_unreachable(
     machine: NasMachine, make: Callable[[str], NasFault]
@@ -188,6 +192,7 @@ def test_nas_stop_is_confirmed_by_an_io_error_on_a_soft_mount(machine: NasMachin
     assert proof.detail.startswith("mount/vms on pve fails: Input/output error; ")
 
 
+@pytest.mark.extended
 def test_stale_nfs_handle_fault_is_not_confirmed_when_a_mount_hangs_instead(
     machine: NasMachine,
 ) -> None:
@@ -206,6 +211,7 @@ def test_stale_handle_fault_is_rejected_without_a_declared_mount(machine: NasMac
     assert machine.ran == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", [stop_nas_file_server, block_ports_on_nas])
 @pytest.mark.parametrize("works", [True, False])
 def test_outage_without_a_declared_mount_is_confirmed_at_the_server(machine, make, works):
@@ -223,6 +229,7 @@ def test_outage_without_a_declared_mount_is_confirmed_at_the_server(machine, mak
     assert {host for host, _ in machine.ran} == {"nas"}
 
 
+@pytest.mark.extended
 def test_stop_is_not_confirmed_while_another_server_keeps_the_clients(machine):
     machine.exported(VMS)
     machine.connected("10.0.0.101")
@@ -360,6 +367,7 @@ def test_nas_faults_reject_a_relative_export_without_a_pseudo_root(machine: NasM
             make("nas").plan(site_with(machine, mounts=mounts))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("text", ["rw'; reboot; '", 'x"}; reboot; {"', "$(reboot)", "rw`reboot`"])
 def test_stale_nfs_handle_fault_rejects_export_options_with_shell_metacharacters(
     machine: NasMachine, text: str
@@ -369,6 +377,7 @@ def test_stale_nfs_handle_fault_rejects_export_options_with_shell_metacharacters
         unexport_nas_shares("nas").plan(site_with(machine))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", ALL)
 def test_nas_fault_plan_lists_one_manual_ssh_command_per_undo_step(
     machine: NasMachine, make: Callable[[str], NasFault]
@@ -378,6 +387,7 @@ def test_nas_fault_plan_lists_one_manual_ssh_command_per_undo_step(
     assert len(plan.manual_undo_commands) == len(plan.undo) > 0
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("make", ALL)
 def test_nas_fault_still_counts_as_active_when_a_rebooted_client_has_no_mount(
     machine: NasMachine, monkeypatch: pytest.MonkeyPatch, make: Callable[[str], NasFault]

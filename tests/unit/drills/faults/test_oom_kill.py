@@ -53,6 +53,7 @@ def test_victim_is_the_largest_lasting_process_that_the_kernel_may_kill(host):
     assert scores == ["0", "997", "0", "0"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
@@ -151,6 +152,7 @@ def test_container_without_its_worker_fails_and_is_restarted_once(host):
     assert host.run("a1", undo.proof()).ok
 
 
+@pytest.mark.extended
 def test_sibling_or_short_job_does_not_count_as_the_killed_worker(host):
     host.start(12, "worker --token secret --port 82", parent=10)
     host.start(15, "worker --report", parent=10, at=3000)
@@ -178,6 +180,7 @@ def test_applet_with_the_arguments_of_its_shell_is_reported_under_its_own_name(h
     assert (entry.name, entry.pids) == ("awk", (21,))
 
 
+@pytest.mark.extended
 def test_pool_need_not_replace_a_worker(host):
     host.start(12, "php-fpm8.2 master")
     host.start(13, "php-fpm8.2 pool www", parent=12, mib=300)
@@ -186,6 +189,7 @@ def test_pool_need_not_replace_a_worker(host):
     assert UNIT.prove_healed(host.site, plan).holds
 
 
+@pytest.mark.extended
 def test_late_child_that_does_not_return_is_unproven_and_restarts_nothing(host):
     host.start(12, "model", parent=10, at=3000, mib=300)
     plan = UNIT.plan(host.site)

@@ -57,6 +57,7 @@ def revert(host, plan):
     ), notes
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fault", [restart_unit(DOCKER), restart_service("box", "docker")])
 def test_undo_of_an_engine_restart_starts_its_containers_but_no_job(host, fault):
     plan = stored_plan(host, fault)
@@ -76,6 +77,7 @@ def test_undo_of_an_engine_restart_starts_its_containers_but_no_job(host, fault)
     assert "the undo has restarted the container web, the container sidecar" in notes
 
 
+@pytest.mark.extended
 def test_services_that_return_by_themselves_pass_and_are_left_alone(host):
     plan = stored_plan(host, restart_unit(DOCKER))
     require_still_running(host.site, plan)
@@ -83,6 +85,7 @@ def test_services_that_return_by_themselves_pass_and_are_left_alone(host):
     assert (revert(host, plan)[0].holds, host.starts) == (True, [])
 
 
+@pytest.mark.extended
 def test_sidecar_in_a_replaced_namespace_fails_and_is_restarted(host):
     plan = stored_plan(host, restart_unit(WEB))
     host.set_namespace("web", "net:[2]")
@@ -92,6 +95,7 @@ def test_sidecar_in_a_replaced_namespace_fails_and_is_restarted(host):
     assert (revert(host, plan)[0].holds, host.starts) == (True, ["sidecar"])
 
 
+@pytest.mark.extended
 def test_deadman_restores_the_engine_and_its_containers(host):
     plan = stored_plan(host, restart_unit(DOCKER))
     host.stop("docker.service", "web", "sidecar", "import")
@@ -106,6 +110,7 @@ def test_fault_is_not_injected_if_a_service_has_stopped_since_the_plan(host):
         require_still_running(host.site, plan)
 
 
+@pytest.mark.extended
 def test_damaged_service_gets_two_attempts_and_stays_open_with_its_error(host):
     plan = stored_plan(host, restart_unit(REDIS))
     host.stop("redis.service", error="Fatal error loading the DB: Invalid argument")
@@ -123,6 +128,7 @@ def test_damaged_service_gets_two_attempts_and_stays_open_with_its_error(host):
     assert host.starts[2:] == ["redis.service", "app.service"]
 
 
+@pytest.mark.extended
 def test_deadman_leaves_alone_what_the_owner_stops_while_a_fault_is_open(host):
     plan = stored_plan(host, restart_unit(DOCKER))
     host.stop("sidecar", error="no such file")
@@ -134,6 +140,7 @@ def test_deadman_leaves_alone_what_the_owner_stops_while_a_fault_is_open(host):
     assert "web" not in host.starts
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("before", "during", "after"),
     [
@@ -157,6 +164,7 @@ def test_stopped_container_has_no_restart_policy_while_docker_starts(host, befor
     assert policy.read_text().strip() == after
 
 
+@pytest.mark.extended
 def test_undo_leaves_a_unit_to_pacemaker(host):
     plan = stored_plan(host, restart_service("box", "mail"))
     host.stop("mail.service")
@@ -189,6 +197,7 @@ def views(host):
     return views
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("standby", "reason"),
     [
@@ -209,6 +218,7 @@ def test_former_primary_starts_only_if_no_standby_has_its_role(host, views, stan
     assert (revert(host, plan)[0].holds, host.starts) == (True, ["redis.service", "app.service"])
 
 
+@pytest.mark.extended
 def test_engine_does_not_wait_for_the_role_of_one_of_its_containers(host, views):
     host.lister.hosts["box"].container("cache", "redis:7", "redis-server")
     views["box"] = member_view("primary", key="container cache")
@@ -216,12 +226,14 @@ def test_engine_does_not_wait_for_the_role_of_one_of_its_containers(host, views)
     assert [step.label for step in plan.undo if step.roles] == ["the container cache"]
 
 
+@pytest.mark.extended
 def test_stop_is_rejected_if_the_undo_could_not_read_the_standby(host, views):
     del views["a2"]
     with pytest.raises(Rejected, match="the undo could not start redis"):
         stop_unit(REDIS).plan(host.site)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("views")
 def test_undo_of_a_full_memory_omits_jobs_and_guards_the_primary(host, monkeypatch):
     restart = RestartKilledServicesStep(boot_id="one", newest=0, uptime_s=0, expected=())

@@ -46,6 +46,7 @@ def test_ups_shutdown_drill_summary_shows_how_long_the_node_took_to_power_off(
     )
 
 
+@pytest.mark.extended
 def test_measured_shutdown_time_is_the_longest_of_the_last_three_real_drills(
     tmp_path: Path,
 ) -> None:

@@ -18,6 +18,7 @@ from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from tests.support.sites.power_outage_site import CUT, LIT, MACHINES, STORE, Bench, whole
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("unwilling", MACHINES)
 def test_cold_start_is_refused_when_any_node_has_not_opted_in(
     tmp_path: Path, unwilling: str
@@ -98,6 +99,7 @@ def test_cold_start_cuts_no_power_when_a_node_could_not_be_powered_on_again(tmp_
     assert bench.sent(CUT) == []
 
 
+@pytest.mark.extended
 def test_attended_cold_start_powers_nodes_on_by_command_and_reports_that_it_did(
     tmp_path: Path,
 ) -> None:

@@ -202,6 +202,7 @@ def test_every_post_fault_check_passes_on_a_healthy_site_and_fails_on_a_broken_o
         assert FAIL in verdicts(item.invariant, evidence).values()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", CASES)
 def test_missing_probe_or_state_data_never_flips_a_post_fault_check_between_pass_and_fail(
     name: str,

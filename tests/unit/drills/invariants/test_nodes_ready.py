@@ -127,6 +127,7 @@ LEAVES = ("nodes", "version", "box.failing", "box.verified", "box.carried")
 LOSSES: list[tuple[When, str]] = [(when, leaf) for when in ("before", "after") for leaf in LEAVES]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", [*BROKEN, *UNKNOWN])
 def test_removing_input_facts_never_turns_a_failed_or_unproven_k3s_check_into_a_pass(
     name: str,

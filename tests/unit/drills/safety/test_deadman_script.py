@@ -177,6 +177,7 @@ def test_deadman_timer_does_not_undo_the_fault_while_its_lease_is_fresh(host: Ho
     assert (host.left, host.calls) == before
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "lease",
     [

@@ -99,6 +99,7 @@ def test_every_safety_guard_has_a_test_case_in_which_it_refuses_the_drill() -> N
     assert {*UNSEEN, *OF_FACTS, *TOLD} == names
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("name", REFUSED)
 def test_every_safety_guard_allows_a_healthy_site_and_refuses_the_hazard_it_checks_for(
     name: str, tmp_path: Path
@@ -107,6 +108,7 @@ def test_every_safety_guard_allows_a_healthy_site_and_refuses_the_hazard_it_chec
     assert answer(name, REFUSED[name](tmp_path / "ill")).refusal is not None
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("name", UNSEEN)
 def test_safety_guards_refuse_the_drill_when_the_data_they_check_is_unreadable(
     name: str, tmp_path: Path
@@ -114,6 +116,7 @@ def test_safety_guards_refuse_the_drill_when_the_data_they_check_is_unreadable(
     assert answer(name, UNSEEN[name](tmp_path)).refusal is not None
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("name", REFUSED)
 def test_removing_collected_data_never_turns_a_safety_guard_refusal_into_a_pass(
     name: str, tmp_path: Path
@@ -127,6 +130,7 @@ def test_removing_collected_data_never_turns_a_safety_guard_refusal_into_a_pass(
     assert passed == []
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("name", sorted(OF_FACTS | TOLD))
 def test_missing_site_data_causes_a_refusal_only_in_the_safety_guards_that_read_site_data(
     name: str, tmp_path: Path

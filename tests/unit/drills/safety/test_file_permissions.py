@@ -74,6 +74,7 @@ def test_restricting_permissions_of_a_drill_directory_does_not_follow_symlinks(
     assert stat.S_IMODE(victim.stat().st_mode) == 0o664
 
 
+@pytest.mark.extended(keep=1)
 @needs_root
 @pytest.mark.parametrize(
     ("home", "caller", "owner"),

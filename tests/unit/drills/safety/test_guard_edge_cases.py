@@ -131,6 +131,7 @@ def cold_start(a1, a2, **more):
     return {"plan.fault": "cold-start", **down}
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize(
     ("guard", "changes", "expected"),
     [
@@ -256,6 +257,7 @@ THIRD_NODE = {"inventory.nodes.a3": small_site().nodes["a2"]}
 LEFT = {"site.deadmen": SimpleNamespace(traces=lambda host: ("old",) * (host == "box"))}
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize(
     ("guard", "changes", "expected"),
     [
@@ -447,6 +449,7 @@ ALIAS = {"inventory.guests.box.names": ("plug.example",)}
 RECORD = {"inventory.dns.names": {"plug.example": SimpleNamespace(addresses=[ip_address(BOX)])}}
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [

@@ -53,6 +53,7 @@ def is_refused(request: SafetyGuardContext) -> bool:
     return answer(NAME, request).refusal is not None
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("fault", "mode", "strength", "expected"),
     [

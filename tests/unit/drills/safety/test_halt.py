@@ -61,6 +61,7 @@ def test_halt_and_resume_raise_usage_error_when_state_is_unwritable(tmp_path: Pa
         halt(tmp_path / "file", "lab", "visitors")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("family", ["nas-block", "reboot", "cold-start", "guest-stop"])
 def test_new_drill_is_refused_after_halt_until_resume(harness: Harness, family: str) -> None:
     halt(harness.leases, "lab", "maintenance")
@@ -106,6 +107,7 @@ def test_halt_command_during_the_steady_state_wait_prevents_fault_injection(
     assert harness.verdict() == "unproven"
 
 
+@pytest.mark.extended
 def test_halt_while_waiting_for_recovery_makes_the_drill_unproven(harness: Harness) -> None:
     def halts() -> None:
         if "fault.closed" in harness.steps():

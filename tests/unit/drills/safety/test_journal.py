@@ -75,6 +75,7 @@ def test_missing_journal_raises_journal_error(tmp_path: Path) -> None:
         read(tmp_path / FILE_NAME)
 
 
+@pytest.mark.extended
 @given(cut=st.integers(min_value=0, max_value=1200))
 def test_journal_truncated_at_any_byte_returns_only_its_intact_leading_entries(
     tmp_path_factory: pytest.TempPathFactory, cut: int
@@ -86,6 +87,7 @@ def test_journal_truncated_at_any_byte_returns_only_its_intact_leading_entries(
     assert reading.entries == whole[: len(reading.entries)]
 
 
+@pytest.mark.extended
 @given(at=st.integers(min_value=0), other=st.binary(min_size=1, max_size=1))
 def test_any_changed_journal_byte_is_detected(
     tmp_path_factory: pytest.TempPathFactory, at: int, other: bytes

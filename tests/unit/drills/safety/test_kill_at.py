@@ -15,6 +15,8 @@ from blackstart.drills.safety.journal import read
 from tests.support.paths import ROOT
 from tests.support.rack.kill_at import VARIABLE
 
+pytestmark = pytest.mark.extended
+
 HARNESS = """
 import pathlib, subprocess
 from blackstart.drivers.time import SystemClock

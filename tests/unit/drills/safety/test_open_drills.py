@@ -91,6 +91,7 @@ def test_unreverted_fault_is_found_and_reverted_from_another_working_directory(
     assert there.run(fault_of("guest-stop"), name="two") == "pass"
 
 
+@pytest.mark.extended
 def test_drill_is_registered_as_in_progress_before_the_deadman_timer_is_armed(
     here: Harness,
 ) -> None:
@@ -143,6 +144,7 @@ LOST: dict[str, tuple[Callable[[Path], object], str]] = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", LOST)
 def test_unfinished_drill_with_a_lost_journal_blocks_new_drills_until_its_marker_is_removed(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str
@@ -173,6 +175,7 @@ def lose_journal(harness, *, undone=True, disarmed=True):
     shutil.rmtree(harness.drills)
 
 
+@pytest.mark.extended
 def test_drill_is_admitted_once_the_host_confirms_the_undo_of_a_lost_journal(here, monkeypatch):
     left_broken(here, monkeypatch)
     lose_journal(here)
@@ -180,6 +183,7 @@ def test_drill_is_admitted_once_the_host_confirms_the_undo_of_a_lost_journal(her
     assert any("its undo is confirmed on nas1" in note for note in here.watcher.notes)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "obstacle", [None, "fault", "timer", "unreachable", "untrusted", "secret", "size"]
 )
@@ -205,6 +209,7 @@ def test_only_faults_that_end_with_a_boot_are_confirmed_by_one(here):
     assert not lost_journals.undo_checks([replace(plan, parameters={SWITCHES: {}})])
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("text", ["", "{", "[]", "{}", '{"journal": 1, "said": ""}'])
 def test_malformed_marker_of_an_unfinished_drill_blocks_new_drills(
     here: Harness, text: str
@@ -216,12 +221,14 @@ def test_malformed_marker_of_an_unfinished_drill_blocks_new_drills(
     assert entries(here)
 
 
+@pytest.mark.extended
 def test_unfinished_drill_on_another_site_does_not_block_a_new_drill(here: Harness) -> None:
     here.leases.mkdir(parents=True)
     (here.leases / "lab-2.0.open").write_text("")
     assert here.run(fault_of("guest-stop")) == "pass"
 
 
+@pytest.mark.extended
 def test_deleting_the_files_of_a_finished_drill_does_not_block_new_drills(
     here: Harness, there: Harness
 ) -> None:
@@ -230,6 +237,7 @@ def test_deleting_the_files_of_a_finished_drill_does_not_block_new_drills(
     assert there.run(fault_of("guest-stop")) == "pass"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("family", ["guest-stop", "nas-block", "nas-stop", "memory-share"])
 def test_refusal_after_a_killed_drill_gives_the_unreverted_fault_as_its_first_reason(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, family: str
@@ -255,6 +263,7 @@ def test_guest_stop_fault_on_an_already_stopped_guest_is_rejected_as_not_running
 # -- several users -----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @needs_root
 def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
     shared: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
@@ -280,6 +289,7 @@ def test_root_recovers_drills_of_the_inventory_owner_but_not_of_other_users(
     assert (top / "theirs/drills/one/journal.jsonl").stat().st_uid == STRANGER
 
 
+@pytest.mark.extended
 @needs_root
 def test_user_blocked_by_another_users_drill_is_told_to_recover_as_that_user_or_root(
     shared: Path, world: SimulatedSiteState, monkeypatch: pytest.MonkeyPatch
@@ -328,6 +338,7 @@ def test_site_lock_and_halt_apply_to_both_root_and_a_user_with_another_home_dire
     assert not differences_from_initial_state(world)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", [None, *LOST])
 def test_unreverted_fault_no_longer_blocks_drills_after_the_test_lab_is_recreated(
     here: Harness, there: Harness, monkeypatch: pytest.MonkeyPatch, how: str | None

@@ -164,6 +164,7 @@ def stranger_drills(place: Path) -> object:
     return as_stranger(drill)
 
 
+@pytest.mark.extended(keep=1)
 @needs_root
 @pytest.mark.parametrize("modes", [0o1666, 0o644, 0o444])
 def test_site_lock_blocks_other_users(shared: Path, modes: int) -> None:
@@ -188,6 +189,7 @@ def test_root_takes_ownership_of_a_state_directory_that_a_user_created(shared: P
         assert shared.stat().st_uid == 0
 
 
+@pytest.mark.extended
 @needs_root
 def test_halt_applies_to_all_users_and_only_its_owner_or_root_can_resume(shared: Path) -> None:
     halt(shared, "lab", "the heating is off")

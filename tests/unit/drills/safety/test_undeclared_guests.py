@@ -60,6 +60,7 @@ def seen_by(world: SimulatedSiteState, inventory: Inventory) -> SiteDrivers:
     return replace(site_of(world), inventory=inventory, facts=facts)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("family", ["reboot", "power-cut", "cold-start"])
 @pytest.mark.parametrize("returns", [True, False])
 def test_drill_fails_when_an_undeclared_guest_does_not_restart(
@@ -104,6 +105,7 @@ def test_drill_passes_when_an_undeclared_guest_on_the_tolerate_list_stays_down(
     assert harness.run(fault_of("reboot", "a2")) == "pass"
 
 
+@pytest.mark.extended
 def test_drill_waits_for_a_slow_undeclared_guest_and_passes(tmp_path: Path) -> None:
     world = SimulatedSiteState(shared_site(), SimulatedFailures(slow={"k1": 60.0}))
     harness = Harness(tmp_path, world, seen_by(world, without_k1()))

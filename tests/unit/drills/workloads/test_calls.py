@@ -125,6 +125,7 @@ def test_each_workload_has_its_own_ssh_connection(clock, tmp_path):
     assert runner._link_for("nas") is links[0]
 
 
+@pytest.mark.extended
 def test_hung_call_does_not_delay_the_exit():
     program = """
 import threading

@@ -80,6 +80,7 @@ def test_removal_leaves_nothing_and_no_write_follows(tmp_path, client, workload)
     assert not [*tmp_path.iterdir()]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("umask", [0o000, 0o027, 0o077])
 def test_everyone_can_read_and_only_the_owner_can_write(tmp_path, umask):
     previous = os.umask(umask)

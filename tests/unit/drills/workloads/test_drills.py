@@ -115,6 +115,7 @@ def test_healthy_workloads_pass_and_count_towards_the_recovery_time(harness, sho
     assert 100 <= summary.marks.recovered_at - summary.marks.injected_at <= 102
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("limit", "verdict"), [("0s", "fail"), ("5s", "fail"), ("10s", "pass")])
 def test_lost_writes(harness, shop, limit, verdict):
     shop.lost_s = 8
@@ -128,6 +129,7 @@ def test_lost_writes(harness, shop, limit, verdict):
     assert sum(missing for *_, missing in stored) == summary.workloads[0].data.lost > 0
 
 
+@pytest.mark.extended
 def test_workload_outlasts_its_limit_so_that_a_total_loss_fails(harness, shop):
     shop.lost_s = 1000
     summary = run(
@@ -136,6 +138,7 @@ def test_workload_outlasts_its_limit_so_that_a_total_loss_fails(harness, shop):
     assert summary.verdict == "fail"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("lag_s", "verdict"), [(110, "pass"), (200, "fail")])
 def test_lagging_replica_has_until_the_end_of_the_budget(harness, shop, lag_s, verdict):
     shop.lag_s = lag_s
@@ -143,6 +146,7 @@ def test_lagging_replica_has_until_the_end_of_the_budget(harness, shop, lag_s, v
     assert summary.verdict == verdict
 
 
+@pytest.mark.extended
 def test_workload_that_stays_down_fails_and_its_data_is_unproven(harness, shop):
     shop.down_s = 10_000
     summary = run(harness, lambda drill: drill.writes("orders", shop.place, shop.list))
@@ -150,11 +154,13 @@ def test_workload_that_stays_down_fails_and_its_data_is_unproven(harness, shop):
     assert summary.workloads[0].data is None
 
 
+@pytest.mark.extended
 def test_outage_over_the_limit_fails(harness, shop):
     summary = run(harness, lambda drill: drill.requests("orders", shop.view, max_outage="10s"))
     assert verdicts(summary) == {"requests-succeed": "fail"}
 
 
+@pytest.mark.extended
 def test_failed_assertion_in_the_block_does_not_hide_a_loss(harness, shop):
     shop.lost_s = 8
     summary = run(
@@ -165,6 +171,7 @@ def test_failed_assertion_in_the_block_does_not_hide_a_loss(harness, shop):
     assert verdicts(summary)["data-survives"] == "fail"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("write", "read", "problem"),
     [
@@ -185,6 +192,7 @@ def test_broken_workload_refuses_the_drill(harness, write, read, problem):
     assert write is str or len(keys) == 3
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("mode", ["plan", "simulation", "unarmed"])
 @pytest.mark.usefixtures("with_canary")
 def test_nothing_runs_without_an_admitted_real_drill(harness, storage, mode):
@@ -206,6 +214,7 @@ def test_nothing_runs_without_an_admitted_real_drill(harness, storage, mode):
         assert "backups and synchronisation" in note
 
 
+@pytest.mark.extended
 def test_workload_inside_the_block_is_rejected_before_the_fault(harness):
     drill = harness.drill()
     with pytest.raises(ScenarioError, match="before the block"), drill.fault(reboot("a1")):  # noqa: PT012
@@ -214,6 +223,7 @@ def test_workload_inside_the_block_is_rejected_before_the_fault(harness):
     assert not harness.drills.exists()
 
 
+@pytest.mark.extended
 def test_workload_after_the_last_block_is_an_error(harness):
     drill = harness.drill()
     with drill.fault(reboot("a1")):
@@ -224,6 +234,7 @@ def test_workload_after_the_last_block_is_an_error(harness):
         drill.requests("basket", print)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("with_canary")
 def test_healthy_canary_stays_within_its_size_and_leaves_nothing(harness, storage, monkeypatch):
     monkeypatch.setattr(canary, "MAX_FILES", 10)
@@ -235,6 +246,7 @@ def test_healthy_canary_stays_within_its_size_and_leaves_nothing(harness, storag
     assert not [*harness.leases.glob("*.open")]
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("with_canary")
 def test_canary_names_its_loss_and_the_cause(harness, storage, monkeypatch):
     def read_settings(runner, host):
@@ -253,6 +265,7 @@ def test_canary_names_its_loss_and_the_cause(harness, storage, monkeypatch):
     assert "/other" not in failure.problem
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("with_canary")
 def test_canary_without_its_path_refuses_the_drill(harness, storage):
     storage.rmdir()
@@ -275,6 +288,7 @@ def abandon(workloads, close=DrillWorkloads.close):
     return close(workloads)
 
 
+@pytest.mark.extended
 def test_recover_removes_a_leftover_from_any_directory(harness, storage, leftovers, tmp_path):
     before = summarise(harness.drills / "one")
     assert len(leftovers()) == len(leftovers(tmp_path / "elsewhere")) == 1
@@ -284,6 +298,7 @@ def test_recover_removes_a_leftover_from_any_directory(harness, storage, leftove
     assert summarise(harness.drills / "one") == before
 
 
+@pytest.mark.extended
 def test_leftover_on_lost_storage_stays_open_until_its_entry_is_deleted(
     harness, storage, leftovers
 ):
@@ -304,6 +319,7 @@ CANARIES = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("target", "names"),
     [
@@ -327,6 +343,7 @@ SHARE = "1 1 0:1 / /mnt/nas rw - nfs4 nas:{} rw,addr=10.0.0.12"
 DISK = "1 1 0:1 / /mnt/nas rw - ext4 /dev/sdb rw"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("owner", "mount", "host", "setting", "is_cause"),
     [

@@ -29,6 +29,7 @@ def assert_all_restored(lab):
     assert all(at <= lab.world.clock.now for at in lab.world.outlet_on_at.values())
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("switch", "proof"),
     [
@@ -48,6 +49,7 @@ def test_power_cut_says_who_restored_the_power(tmp_path, switch, proof):
     assert_all_restored(lab)
 
 
+@pytest.mark.extended(keep=1)
 @EVERY_KIND
 def test_cold_start_has_all_off_at_once_and_storage_last(tmp_path, switch):
     lab = Lab(tmp_path, switch)
@@ -72,6 +74,7 @@ def test_cold_start_mixes_bmcs_and_switches(tmp_path):
     assert "the timer of the BMC of a2" in lab.step("fault.active")["proof"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("model", [ShellyGen1, ShellyGen2, Tasmota])
 def test_power_cut_passes_although_the_plugs_response_is_lost(tmp_path, model):
     lab = Lab(tmp_path)
@@ -93,6 +96,7 @@ def test_power_cut_passes_although_the_plugs_response_is_lost(tmp_path, model):
     assert (world.nodes["a1"].boot, plug.is_on) == (2, True)
 
 
+@pytest.mark.extended(keep=1)
 @EVERY_KIND
 @pytest.mark.parametrize(
     ("feeds", "relation"), [(("a0",), "instead of"), (("a0", "a1"), "as well as")]
@@ -104,6 +108,7 @@ def test_a_wrong_plug_names_the_machine_that_it_cut(tmp_path, switch, feeds, rel
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_a_wrong_machine_that_stays_off_keeps_the_fault_open(tmp_path):
     lab = Lab(tmp_path, switch_feeds={"a1": ("a0",)}, restore_policy={"a0": "AlwaysOff"})
     with pytest.raises(DrillFailed, match="If a0 is off, press its power button"):
@@ -115,6 +120,7 @@ def test_a_wrong_machine_that_stays_off_keeps_the_fault_open(tmp_path):
     assert recovered.proof.holds
 
 
+@pytest.mark.extended
 def test_a_plug_that_also_feeds_the_network_does_not_pass(tmp_path):
     lab = Lab(tmp_path)
 
@@ -132,6 +138,7 @@ def test_a_plug_that_also_feeds_the_network_does_not_pass(tmp_path):
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("switch", "lies", "message"),
     [
@@ -176,6 +183,7 @@ def test_a_switch_that_changes_after_the_guards_stops_the_whole_cold_start(tmp_p
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_a_timer_that_does_not_fire_fails_and_the_power_is_restored(tmp_path):
     lab = Lab(tmp_path, forgets_timer={"a1"})
     with pytest.raises(DrillFailed, match=r"healed .*timer .* did not restore the power"):
@@ -183,6 +191,7 @@ def test_a_timer_that_does_not_fire_fails_and_the_power_is_restored(tmp_path):
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_firmware_that_stays_off_fails_and_asks_for_the_button(tmp_path):
     lab = Lab(tmp_path, restore_policy={"a1": "AlwaysOff"})
     with pytest.raises(DrillFailed, match=r"healed .*press its power button now.*firmware"):
@@ -190,6 +199,7 @@ def test_firmware_that_stays_off_fails_and_asks_for_the_button(tmp_path):
     assert len(lab.open_faults) == 1
 
 
+@pytest.mark.extended
 def test_a_node_that_only_its_bmc_starts_did_not_come_back_by_itself(tmp_path):
     inventory = switched_inventory(SHELLY, bmcs=["a1"])
     lab = Lab(tmp_path, inventory=inventory, restore_policy={"a1": "AlwaysOff"})
@@ -199,6 +209,7 @@ def test_a_node_that_only_its_bmc_starts_did_not_come_back_by_itself(tmp_path):
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_an_off_command_that_fails_after_cutting_is_followed_by_on(tmp_path):
     lab = Lab(tmp_path, FENCE)
 
@@ -213,6 +224,7 @@ def test_an_off_command_that_fails_after_cutting_is_followed_by_on(tmp_path):
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_switching_on_is_retried_and_its_delay_is_not_charged_to_the_budgets(tmp_path):
     lab = Lab(tmp_path, FENCE)
 
@@ -232,6 +244,7 @@ def test_switching_on_is_retried_and_its_delay_is_not_charged_to_the_budgets(tmp
     assert_all_restored(lab)
 
 
+@pytest.mark.extended
 def test_a_slow_guest_still_exceeds_its_budget(tmp_path):
     with pytest.raises(DrillFailed, match=r"guests-boot \[box\]"):
         Lab(tmp_path, BY_HAND, slow={"box": 100.0}).run(power_cut("a1"))
@@ -265,6 +278,7 @@ class Killed(BaseException):
     pass
 
 
+@pytest.mark.extended(keep=5)
 @EVERY_KIND
 @pytest.mark.parametrize("make", [lambda: power_cut("a1"), lambda: cold_start("lab")])
 @pytest.mark.parametrize("after_commands", range(1, 7))

@@ -33,6 +33,7 @@ def test_a_plug_needs_a_person_until_it_has_cut_exactly_its_node(tmp_path):
         lab.run(cold_start("lab"), attended=False)
 
 
+@pytest.mark.extended
 def test_a_cold_start_proves_no_single_plug(tmp_path):
     lab = Lab(tmp_path)
     lab.run(cold_start("lab"))
@@ -40,6 +41,7 @@ def test_a_cold_start_proves_no_single_plug(tmp_path):
         lab.run(power_cut("a1"), attended=False)
 
 
+@pytest.mark.extended
 def test_another_device_at_the_same_address_needs_a_person_again(tmp_path):
     class Replaced(SimulatedOutletDriver):
         def outlet_identity(self):
@@ -52,6 +54,7 @@ def test_another_device_at_the_same_address_needs_a_person_again(tmp_path):
         lab.run(power_cut("a1"), attended=False)
 
 
+@pytest.mark.extended
 def test_a_drill_that_hits_the_wrong_machine_withdraws_the_proof(tmp_path):
     lab = Lab(tmp_path)
     lab.run(power_cut("a1"))
@@ -62,6 +65,7 @@ def test_a_drill_that_hits_the_wrong_machine_withdraws_the_proof(tmp_path):
         lab.run(power_cut("a1"), attended=False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("switch", [FENCE, BY_HAND])
 def test_a_switch_without_a_timer_always_needs_a_person(tmp_path, switch):
     lab = Lab(tmp_path, switch)
@@ -82,6 +86,7 @@ def path_refusal(tmp_path, switch, **here):
     return refusals(replace(request, site=site)).get("own-path")
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("switch", "lost"),
     [

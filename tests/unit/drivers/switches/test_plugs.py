@@ -34,6 +34,7 @@ def switch_for(plug, password=None, **keys):
     return create_switch("pve1", PowerSwitch.model_validate(entry), lambda _: password)
 
 
+@pytest.mark.extended(keep=1)
 @EVERY_PLUG
 @pytest.mark.parametrize("password", [None, PASSWORD])
 def test_the_plugs_own_timer_restores_the_power(model, password):
@@ -135,6 +136,7 @@ def doctor_row(plug):
     return only(check_power_switch(contacts(inventory, power=power), "pve1"))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("plug", "state", "text"),
     [

@@ -35,6 +35,7 @@ def switch_for(plug):
     return create_switch("a1", PowerSwitch.model_validate(declare(plug)), str)
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("model", "settings", "wall_switch", "switches_on"),
     [
@@ -94,6 +95,7 @@ def run_drill(lab, plug, fault):
         lab.run(fault)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fault", [lambda: power_cut("a1"), lambda: cold_start("lab")])
 def test_drill_fails_when_the_plug_would_stay_off(tmp_path, fault):
     lab = Lab(tmp_path)
@@ -107,12 +109,14 @@ def test_drill_is_unproven_when_the_setting_does_not_decide(tmp_path):
         run_drill(Lab(tmp_path), ShellyGen2(settings=UNDECIDED), power_cut("a1"))
 
 
+@pytest.mark.extended
 def test_passing_drill_names_the_setting(tmp_path):
     lab = Lab(tmp_path)
     run_drill(lab, ShellyGen1(), power_cut("a1"))
     assert "switches on after an outage: default_state" in lab.step("fault.active")["proof"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("switch", "is_untested"), [(FENCE, True), (BY_HAND, False)])
 def test_other_devices_are_reported_as_not_tested(tmp_path, switch, is_untested):
     lab = Lab(tmp_path, switch)

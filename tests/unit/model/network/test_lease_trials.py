@@ -91,6 +91,7 @@ def test_refused_drill_requests_no_test_dhcp_lease(tmp_path: Path) -> None:
     assert bench.tried == 0
 
 
+@pytest.mark.extended
 def test_drill_requests_no_second_test_dhcp_lease_when_the_fault_had_no_effect(
     tmp_path: Path,
 ) -> None:

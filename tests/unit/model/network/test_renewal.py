@@ -128,6 +128,7 @@ def test_deadman_fires_when_the_main_thread_hangs(tmp_path: Path) -> None:
     assert not harness.open()
 
 
+@pytest.mark.extended
 def test_deadman_does_not_fire_during_a_long_guest_reboot_that_has_its_own_timeout(
     tmp_path: Path,
 ) -> None:
@@ -147,6 +148,7 @@ def test_deadman_does_not_fire_during_a_long_guest_reboot_that_has_its_own_timeo
     assert not world.fired
 
 
+@pytest.mark.extended
 def test_deadman_does_not_fire_during_a_slow_drill_step_within_the_step_timeout(
     tmp_path: Path,
 ) -> None:
@@ -159,6 +161,7 @@ def test_deadman_does_not_fire_during_a_slow_drill_step_within_the_step_timeout(
     assert not harness.world.fired
 
 
+@pytest.mark.extended
 def test_deadman_does_not_fire_while_the_drill_holds_a_fault_for_five_minutes(
     tmp_path: Path,
 ) -> None:
@@ -210,6 +213,7 @@ def test_drill_passes_when_blackstart_is_suspended_for_two_seconds(tmp_path: Pat
     assert not world.fired
 
 
+@pytest.mark.extended
 def test_five_second_suspend_fires_no_deadman_but_leaves_dns_availability_unproven(
     tmp_path: Path,
 ) -> None:
@@ -222,6 +226,7 @@ def test_five_second_suspend_fires_no_deadman_but_leaves_dns_availability_unprov
     assert not world.fired
 
 
+@pytest.mark.extended
 def test_drill_is_unproven_when_the_nas_serves_clients_but_stays_unreachable_to_blackstart(
     tmp_path: Path,
 ) -> None:

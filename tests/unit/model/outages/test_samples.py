@@ -66,6 +66,7 @@ def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[ProbeSample
     return downs, seen
 
 
+@pytest.mark.extended
 @given(truths())
 def test_estimated_maximum_downtime_is_never_shorter_than_the_true_outage(
     truth: tuple[list[tuple[float, float]], list[ProbeSample]],
@@ -84,6 +85,7 @@ def test_estimated_maximum_downtime_is_never_shorter_than_the_true_outage(
         assert outage.upper_s >= longest - GRACE_S
 
 
+@pytest.mark.extended
 @given(truths())
 def test_estimated_minimum_downtime_is_never_longer_than_the_true_outage(
     truth: tuple[list[tuple[float, float]], list[ProbeSample]],
@@ -120,6 +122,7 @@ def test_estimated_minimum_downtime_is_the_longest_unbroken_run_of_failed_probes
     assert outage.lower_s == pytest.approx(5 * PERIOD_S)
 
 
+@pytest.mark.extended
 @given(st.text("+-", max_size=60))
 def test_every_run_of_consecutive_failed_probes_is_reported_as_one_outage(pattern: str) -> None:
     found = outages(regular(pattern), SILENCE_S)
@@ -136,6 +139,7 @@ def test_every_run_of_consecutive_failed_probes_is_reported_as_one_outage(patter
     ] * ends_down
 
 
+@pytest.mark.extended
 @given(st.text("+-", max_size=60))
 def test_service_counts_as_healthy_from_the_start_of_its_last_run_of_successful_probes(
     pattern: str,

@@ -56,6 +56,7 @@ def census_of(monkeypatch, runner, inventory, *kinds):
     return collecting.take_census(wires, containers=False)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("role", ["hypervisor", "host"])
 def test_guest_discovery_finds_libvirt_domains_on_a_node_that_declares_no_api(
     monkeypatch, tmp_path, role
@@ -78,6 +79,7 @@ def test_guest_discovery_adds_only_the_incus_instance_missing_from_the_inventory
     }
 
 
+@pytest.mark.extended
 def test_guest_discovery_warns_of_unchecked_libvirt_guests_on_an_incus_node(monkeypatch, tmp_path):
     inventory = lab(nodes={"kvm1": {"address": "192.0.2.11", "api": "incus"}})
     runner = libvirt_recordings.recorded(tmp_path, libvirt_recordings.VERSIONS[0])

@@ -126,6 +126,7 @@ def test_a_status_that_needs_a_password_is_a_gap(recorded):
     assert "needs a password" in result.text
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("setting", "systemctl", "expected"),
     [
@@ -167,6 +168,7 @@ def test_the_ports_of_a_member_are_not_listed_as_uncompared(recorded):
     ]
 
 
+@pytest.mark.extended(keep=1)
 @needs("curl")
 @pytest.mark.parametrize(
     ("trusted", "address", "is_rejected"),

@@ -131,6 +131,7 @@ def without_master(standby, master=None, **options):
     return ruling
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("weight", "log", "outcome"),
     [

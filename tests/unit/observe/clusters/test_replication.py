@@ -291,6 +291,7 @@ def run_script(kind, top, files):
     return run_section(*all_kinds()[kind].sections, top, files, systemctl="true")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "conninfo",
     [

@@ -75,6 +75,7 @@ ONLINE, ONE_FAULTED = "zfs ONLINE tank", pool("DEGRADED", "sda  ONLINE", "sdb  F
 NAS_SLOTS = "_" * 30
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("section", "before", "after", "loss"),
     [

@@ -20,6 +20,7 @@ def put_header(top: Path, uuid: str, tokens: str) -> None:
     (disks / uuid).write_bytes(b"LUKS\xba\xbe" + bytes(4090) + tokens.encode() + bytes(60000))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("kind", "more", "chip"),
     [
@@ -54,6 +55,7 @@ def _bound(*pins: str) -> str:
     return f'{{"keyslots":{{}},"tokens":{{{",".join(tokens)}}}}}'
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("pins", "bound"),
     [

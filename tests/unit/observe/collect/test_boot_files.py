@@ -105,6 +105,7 @@ def verdict(top, **files):
     return judged(top).verdict
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", COMPRESSORS)
 def test_compressed_initrd_after_microcode_passes_unless_truncated(tmp_path, name):
     command = COMPRESSORS[name]
@@ -116,6 +117,7 @@ def test_compressed_initrd_after_microcode_passes_unless_truncated(tmp_path, nam
     assert verdict(tmp_path, initrd=MICROCODE + packed[:-9000]) == "fail"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("initrd", "right"),
     [
@@ -141,6 +143,7 @@ def test_initrd_integrity_is_judged_for_each_layout(tmp_path, initrd, right):
     assert verdict(tmp_path, initrd=initrd) == right
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", KERNELS)
 def test_truncated_kernel_image_fails(tmp_path, name):
     assert verdict(tmp_path, image=KERNELS[name]) == "pass"
@@ -158,6 +161,7 @@ def test_empty_newest_kernel_is_reported_as_the_damaged_next_kernel(tmp_path):
     assert f"/boot/vmlinuz-{RELEASE}, which is damaged: it is empty" in judged(tmp_path).words
 
 
+@pytest.mark.extended
 def test_only_the_files_of_the_next_kernel_are_verified(tmp_path):
     for release in ("6.1.0-10-amd64", RELEASE):
         install(tmp_path, release)
@@ -194,6 +198,7 @@ def grub(top: Path, disks, *, booted=0, core=True):
     return ask("grub_image_matches_its_modules", well().model_copy(update={"grub_images": images}))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("disks", "right"),
     [

@@ -73,6 +73,7 @@ KERNEL = "\tlinux\t/vmlinuz root=UUID=1 ro quiet{}\n}}\n"
 ASKING = 'set superusers="root"\npassword_pbkdf2 root grub.pbkdf2.sha512.10000.AB.CD\n'
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("text", "stops"),
     [
@@ -197,6 +198,7 @@ def test_kernels_are_found_under_each_distribution_naming_scheme(
     assert wanted in kernels.modules
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("given", "microcode", "bare"),
     [(0, 0, True), (9, 0, False), (512, 510, True), (900, 510, False)],
@@ -248,6 +250,7 @@ def test_kernels_in_loader_specific_directories_are_listed_separately(
     assert (kernels.images, len(kernels.firmware)) == ((), 1)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("there", "bare"),
     [

@@ -21,6 +21,7 @@ def test_every_boot_section_has_a_source_and_a_unique_name() -> None:
     assert len(NAMES) == len({*NAMES})
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("name", sorted({*NAMES} - ANYTHING - SECOND))
 @pytest.mark.parametrize("line", ["surprise", "one two three four five six", "{}", "[1]"])
 def test_unexpected_section_output_becomes_an_error(name: str, line: str) -> None:
@@ -38,6 +39,7 @@ def test_unexpected_section_output_becomes_an_error(name: str, line: str) -> Non
         assert fact.error is not None or name in ("own_name", "device_names"), (name, fact)
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("name", sorted({*NAMES} - SECOND))
 def test_section_timeout_becomes_an_error_in_its_facts(name: str) -> None:
     facts = parse_boot_facts(

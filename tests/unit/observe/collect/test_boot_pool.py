@@ -35,6 +35,7 @@ def read_boot_pool(tmp_path):
     return read
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("probe", "packaged", "installed", "expected"),
     [

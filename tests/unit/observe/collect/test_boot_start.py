@@ -82,6 +82,7 @@ def test_variables_without_a_value_and_hashes(tmp_path: Path) -> None:
 GONE = "env file /opt/web/app.env not found: stat /opt/web/app.env: no such file or directory"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("definition", "asked_for"),
     [
@@ -140,6 +141,7 @@ sys.exit("Status: unknown flag: --validate\\nSee 'dockerd --help'., Code: 125")
 """
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("knows", "said", "file", "why"),
     [
@@ -245,6 +247,7 @@ def test_keys_of_networks_stay_on_their_host(tmp_path: Path) -> None:
     assert said == [("device", "connect", "eno2"), ("link", "set", "eno3", "up")]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("file", "sign", "counts"),
     [

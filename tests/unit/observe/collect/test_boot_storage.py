@@ -250,6 +250,7 @@ def test_a_backup_without_its_key_waits_for_nobody(tmp_path: Path) -> None:
     assert found.name == "tank/backup/pc"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("mounted", "early"),
     [

@@ -123,6 +123,7 @@ def test_a_name_on_the_kernels_command_line_comes_first(
     assert asked("early", "files", **places).configured_hostname.value == name
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("on", "files", "routing"),
     [

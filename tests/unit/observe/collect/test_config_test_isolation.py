@@ -80,6 +80,7 @@ def request_command():
         assert select.select([server], [], [], 0)[0] == []
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("place", ["host", "container"])
 def test_a_test_that_calls_a_server_is_a_gap(run_tests, request_command, place):
     callers = {name: (name, request_command) for name in ("haproxy", "mariadbd", "php-fpm8.2")}
@@ -111,6 +112,7 @@ def test_a_hanging_test_does_not_use_up_the_time_of_the_next(run_tests, place, t
     assert run_tests(place, daemons) == ({"slow": "unknown directive"}, {})
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("place", ["host", "container"])
 @pytest.mark.parametrize(
     ("limits", "reason"), [({"timeout_s": 1}, "timed out"), ({"budget_s": 0}, "ran out")]
@@ -138,6 +140,7 @@ def test_nginx_is_judged_by_what_follows_its_syntax(run_tests, place):
     assert [*gaps] == ["hidden"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lines", "blocks"),
     [

@@ -90,16 +90,19 @@ def test_a_program_cannot_write(sandbox: Sandbox, tmp_path: Path) -> None:
     assert (tmp_path / "site.conf").read_text() == "old\n"
 
 
+@pytest.mark.extended
 def test_the_seccomp_profile_applies(sandbox: Sandbox) -> None:
     assert sandbox("uname").returncode == 0
     assert "not permitted" in sandbox("uname", seccomp=DENY_UNAME).stderr
 
 
+@pytest.mark.extended
 def test_nothing_runs_without_the_seccomp_profile(sandbox: Sandbox) -> None:
     result = sandbox("echo", "ran", seccomp={"defaultAction": "SCMP_ACT_NOTIFY"})
     assert (result.returncode, result.stderr) == (125, "its seccomp profile uses SCMP_ACT_NOTIFY")
 
 
+@pytest.mark.extended
 def test_a_program_sees_the_file_that_the_next_start_mounts(
     sandbox: Sandbox, tmp_path: Path
 ) -> None:
@@ -110,6 +113,7 @@ def test_a_program_sees_the_file_that_the_next_start_mounts(
     assert Path(f"/proc/{pid}/root{tmp_path}/mounted.conf").read_text() == "old\n"
 
 
+@pytest.mark.extended
 def test_a_paused_container_is_not_entered(sandbox: Sandbox, tmp_path: Path) -> None:
     pid = (tmp_path / "pid").read_text()
     original = Path(f"/proc/{pid}/cgroup").read_text().rpartition("0::")[2].strip()
@@ -125,11 +129,13 @@ def test_a_paused_container_is_not_entered(sandbox: Sandbox, tmp_path: Path) -> 
     assert (result.returncode, result.stderr) == (container_sandbox.NOT_RUN, "it is paused")
 
 
+@pytest.mark.extended
 def test_an_image_cannot_start_the_python_of_the_host(sandbox: Sandbox, tmp_path: Path) -> None:
     (tmp_path / "link").symlink_to("/proc/self/exe")
     assert sandbox("link", "-V").returncode == container_sandbox.NOT_RUN
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("network", ["dns", "none"])
 def test_the_network_is_joined_on_request(sandbox: Sandbox, tmp_path: Path, network: str) -> None:
     namespace = Path(f"/proc/{(tmp_path / 'pid').read_text()}/ns/net").readlink()

@@ -95,6 +95,7 @@ SEVERAL = {
 }
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("commands", "addresses", "pools"),
     [
@@ -128,6 +129,7 @@ def kea(settings: dict[str, object]) -> dict[str, str]:
     return {"/etc/kea/kea-dhcp4.conf": json.dumps({"Dhcp4": settings})}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "directory"),
     [
@@ -144,6 +146,7 @@ def test_a_bare_lease_file_is_in_the_data_directory_of_kea(command: str, directo
     assert [lease.address for lease in facts.leases.value or ()] == ["192.0.2.61"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "files", "reason"),
     [
@@ -164,6 +167,7 @@ def test_leases_that_are_elsewhere_are_unknown(
 SUBNETS = {"subnet4": [{"subnet": "192.0.2.0/24"}]}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "files", "lease_s"),
     [

@@ -70,6 +70,7 @@ OPEN = "tcp dport { 22, 445 } accept"
 SET = "set trusted { type ipv4_addr; flags interval; elements = { %s } }"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("live", "saved", "blocked"),
     [
@@ -114,6 +115,7 @@ BLOCK = "tcp dport 445 drop"
 NAT = "chain out { type nat hook postrouting priority 100; %s }"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("live", "saved", "check"),
     [
@@ -135,6 +137,7 @@ def test_advice_names_the_file_for_unsaved_nftables_rules(tmp_path, live, saved,
     assert fixed.unsaved_firewall_rules.value == fixed.saved_firewalls.value[0].blocked == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "live",
     [
@@ -151,6 +154,7 @@ def test_edited_file_bans_and_managed_tables_are_not_unsaved_rules(tmp_path, liv
     assert "remark" not in "".join(lines)
 
 
+@pytest.mark.extended
 @needs("nft")
 def test_port_that_a_boot_script_blocks_is_not_reported_as_opening(tmp_path):
     lines = run_script(tmp_path, table(f"tcp dport 22 drop; {BLOCK}; {OPEN}"), table(OPEN))

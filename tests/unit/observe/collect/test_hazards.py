@@ -50,6 +50,7 @@ GUEST = "etc/pve/lxc/100.conf"
 IDS = "options vfio-pci disable_vga=1 ids=10de:1c82,8086:46d1"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("rules", "more", "right"),
     [
@@ -83,6 +84,7 @@ def test_a_rule_that_takes_a_gpu(
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("written", "now", "label", "right"),
     [
@@ -109,6 +111,7 @@ def test_the_label_of_a_program(
     assert ask("selinux_lets_units_start", but(selinux_labels=labels)).verdict == right
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("monitor", "status", "right"),
     [
@@ -181,6 +184,7 @@ def upgrading(top: Path, package: str, want: str, now: str, due: str) -> HostBoo
     return but(docker_upgrades=facts.docker_upgrades.value)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("want", "due", "client", "right"),
     [

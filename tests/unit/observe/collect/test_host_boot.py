@@ -32,6 +32,8 @@ from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.invariants.drill_evidence import document, site
 from tests.support.sites.site_loader import Runner as RecordedRunner
 
+pytestmark = pytest.mark.extended
+
 SECRET = "$6$geheim"
 
 

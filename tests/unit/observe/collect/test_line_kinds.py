@@ -131,6 +131,7 @@ PARSERS = sorted(
 )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("parser", PARSERS)
 def test_a_parser_accepts_only_kinds_that_its_scripts_print(parser: str) -> None:
     path = PACKAGE / parser
@@ -147,6 +148,7 @@ def test_every_shell_file_has_a_parser() -> None:
     assert {*SCRIPTS} == {script for it in PARSERS for script in _scripts_of(PACKAGE / it)}
 
 
+@pytest.mark.extended
 def test_no_case_supplies_a_kind_that_the_section_does_not_print() -> None:
     printed = {
         it.name: printed_words(it.line)

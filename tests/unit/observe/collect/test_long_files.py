@@ -42,6 +42,7 @@ def printed(path, shell="sh", awk=None):
     return subprocess.run([shell, "-c", script], capture_output=True, check=True).stdout
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("shell", ["sh", "bash"])
 @pytest.mark.parametrize("awk", ["awk", "mawk", "gawk", "busybox"])
 @pytest.mark.parametrize("length", [SHELL_ROWS, SHELL_ROWS + 1, 300, MOST_ROWS])
@@ -56,6 +57,7 @@ def test_awk_prints_what_the_shell_prints(tmp_path, shell, awk, length):
     assert output.endswith(b"%d:%s|\n" % (length, KEPT[-1]))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("awk", ["awk", "mawk", "gawk", "busybox"])
 def test_a_listen_address_is_found_after_a_blocklist(tmp_path, awk):
     path = tmp_path / "server.conf"
@@ -66,6 +68,7 @@ def test_a_listen_address_is_found_after_a_blocklist(tmp_path, awk):
     assert len(rows) == MOST_ROWS + 1
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("kept", ["all", "bound"])
 def test_a_file_that_is_too_long_makes_only_its_own_facts_unknown(tmp_path, kept):
     paths = before, long, after = [str(tmp_path / name) for name in ("before", "long", "after")]

@@ -113,6 +113,7 @@ def added_by_hand(top, files, address="inet 192.0.2.53/24"):
     return [it.text for it in found.value if it.kind == "address"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -129,6 +130,7 @@ def test_mention_of_an_address_does_not_configure_it(tmp_path, name, text):
     assert added_by_hand(tmp_path, {name: text}) == ["192.0.2.53/24 on eth0"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "files",
     [
@@ -193,6 +195,7 @@ def podman(top, directory):
     return ask("podman_starts_its_containers", well().model_copy(update={"podman": found}))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("directory", "tmpfiles", "right"),
     [
@@ -232,6 +235,7 @@ def container(top, files, *, socket="020011AC", static=None):
     return ask("servers_wait_for_their_address", well().model_copy(update={"docker": found}))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("files", "right"),
     [

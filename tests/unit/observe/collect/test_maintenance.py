@@ -465,6 +465,7 @@ def work_with_rpm_lock(root, program, database="var/lib/rpm", mode="WRITE"):
     return [(work.name, work.kind) for work in parse_running_maintenance(lines)]
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("database", ["var/lib/rpm", "usr/lib/sysimage/rpm"])
 @pytest.mark.parametrize("program", ["dnf", "dnf-automatic", "packagekitd", "rpm"])
 def test_rpm_transaction_makes_a_host_busy(tmp_path, program, database):

@@ -29,6 +29,7 @@ def unwritten_sysctls(top, text):
     return [item.text for item in found.value if item.kind == "sysctl"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("text", "reported"),
     [

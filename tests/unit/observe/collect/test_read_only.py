@@ -131,12 +131,14 @@ def _within(value: object) -> Iterator[ScriptSection]:
             yield from _within(item)
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("module", modules())
 def test_every_section_only_looks(module: str) -> None:
     for section in sections_of(module):
         assert objections(section.line) == [], f"{module}: section {section.name}"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("path", SHELL_FILES, ids=lambda path: path.name)
 def test_every_script_of_a_shell_file_is_in_a_section(path: Path) -> None:
     """Otherwise it is unused, or it reaches hosts in a way that the test above does not see."""
@@ -197,6 +199,7 @@ def calls(path: Path) -> Iterator[tuple[str, ast.Call]]:
             yield "", node
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("module", modules())
 def test_no_section_is_made_where_nobody_looks(module: str) -> None:
     """A section made within a function is asked for in ``sections_of``, or it is not seen."""
@@ -211,6 +214,7 @@ def test_no_section_is_made_where_nobody_looks(module: str) -> None:
     assert made <= seen
 
 
+@pytest.mark.extended
 def test_no_command_is_run_where_nobody_looks() -> None:
     """By a runner, other than what a section is run by."""
     folders = (HERE, HERE.parent / "doctor")
@@ -229,6 +233,7 @@ def test_no_command_is_run_where_nobody_looks() -> None:
     assert raw - {("sections", "run")} - nested == RAW
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize(
     "text",
     [

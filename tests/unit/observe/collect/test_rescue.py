@@ -76,6 +76,7 @@ def test_a_block_without_an_end_takes_the_rest() -> None:
     assert redact_config_lines(["a", "-----BEGIN X-----", "secret stuff"]) == ["a"]
 
 
+@pytest.mark.extended
 @given(
     st.sampled_from(["password", "PASSWD", "cipassword", "secret", "token", "wpa-psk", "api-key"]),
     st.sampled_from([":", "=", " = ", ": ", " "]),

@@ -59,6 +59,7 @@ def seen(top: Path, *names: str) -> HostBootFacts:
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("section", "file", "text", "field"),
     [

@@ -33,6 +33,7 @@ def supervise(code, *, network="dns", prefix=()):
     return subprocess.run(command, capture_output=True, text=True, timeout=30, check=False)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("kind", "request_code"),
     [
@@ -60,6 +61,7 @@ def test_a_request_is_not_sent_and_is_reported(kind, request_code, place):
     assert result.stderr.splitlines()[-1].startswith(f"it sends a request to {name}")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "code",
     [
@@ -86,6 +88,7 @@ def test_a_program_cannot_take_over_the_udp_port_of_its_daemon():
     assert "already in use" in result.stderr
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("network", "output"), [("dns", "b'query'\n"), ("none", "")])
 def test_dns_is_reachable_if_it_is_allowed(network, output):
     need_namespaces("net")
@@ -109,6 +112,7 @@ def test_no_child_outlives_the_program():
     assert supervise("os.system('sleep 60 &')").returncode == 0
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("path", "mode", "error"),
     [

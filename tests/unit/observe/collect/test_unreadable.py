@@ -62,6 +62,7 @@ def as_user(*sections: ScriptSection) -> dict[str, ScriptSectionOutput]:
     return dict(split_output(sections, "token", done.stdout, done.stderr))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("need", "pattern", "blocked"),
     [
@@ -102,6 +103,7 @@ def test_a_section_is_not_skipped_for_a_path_that_the_login_cannot_see(top: Path
     assert answers["absent"] == ScriptSectionOutput(lines=("no",))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("command", ["grep text {}", "cat {}", "read -r line <{}"])
 def test_a_section_that_goes_on_after_a_denied_read_fails(top: Path, command: str) -> None:
     answer = as_user(shell_section("s", 30, f"{command.format(top / 'secret/a.conf')}; echo done"))[

@@ -45,6 +45,7 @@ def read_peers(top: Path, files):
     return read(top, ("wireguard", "saved_peers", "hooks"), files, wg=wg)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("files", "verdict"),
     [
@@ -114,6 +115,7 @@ def test_only_policy_routes_without_an_owner_are_reported(tmp_path, files, lost)
     assert [it.text for it in found] == lost
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("files", "is_lost"),
     [

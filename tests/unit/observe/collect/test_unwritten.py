@@ -86,6 +86,7 @@ def test_sysctl_conf_is_read_by_its_link_alone(tmp_path: Path) -> None:
     assert "sysctl" not in {item.kind for item in unwritten(tmp_path)}
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("text", "there", "fails"),
     [
@@ -123,6 +124,7 @@ def test_a_condition_that_was_taken_back(tmp_path: Path) -> None:
     assert asked("conditions", **places).false_unit_conditions.value == ()
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("lines", "override", "lacks"),
     [

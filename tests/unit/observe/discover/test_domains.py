@@ -49,6 +49,7 @@ def test_agentless_libvirt_guest_gets_the_address_that_its_host_knows(tmp_path: 
     assert "# decide: web's address: no guest agent confirms this address" in written
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("answers", "why"),
     [
@@ -69,6 +70,7 @@ def test_libvirt_guest_without_a_known_address_is_written_as_a_comment(
     assert f"  # left out: web (a domain of kvm1): {why}" in written
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("called", "name", "domain"),
     [("Web.Lan", "web", "Web.Lan"), ("12", "12", UUID), ("my web", "my-web", UUID)],

@@ -32,6 +32,7 @@ from tests.support.states.host_states import state
 __all__ = ["server"]  # fixtures
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     "file", sorted(Path(agent.__file__).parent.glob("*.py")), ids=lambda it: it.stem
 )
@@ -120,6 +121,7 @@ def test_symlinks_below_an_automount_point_are_not_followed(tmp_path):
     assert (resolve(path, []), resolve(path, automount)) == ("/elsewhere", path)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("work", "workers"), [("sum(range(10**7))", 1), ("time.sleep(2)", 2)])
 def test_agent_starts_a_second_worker_process_for_sleeping_jobs_but_not_for_cpu_bound_jobs(
     work, workers
@@ -135,6 +137,7 @@ def test_agent_starts_a_second_worker_process_for_sleeping_jobs_but_not_for_cpu_
     assert len({result["pid"] for result in results.values()}) == workers
 
 
+@pytest.mark.extended
 def test_agent_reuses_worker_processes_and_a_crashed_job_does_not_affect_other_jobs():
     jobs = 'sys.modules["blackstart.observe.hoststate.agent.jobs"]'
     many = '{str(it): lambda: {"pid": __import__("os").getpid()} for it in range(50)}'
@@ -156,6 +159,7 @@ def send(server, *, guarded=(), answered=(), refused=()):
     return send_in_turn(asked, request)
 
 
+@pytest.mark.extended
 def test_url_that_answered_200_is_probed_again_even_when_other_urls_return_403(server):
     server.pages = {"/a": (403, ""), "/b": (403, ""), "/c": (403, ""), "/open": (200, "hello")}
     send(server, guarded=("/a", "/b", "/c"))
@@ -163,12 +167,14 @@ def test_url_that_answered_200_is_probed_again_even_when_other_urls_return_403(s
     assert server.seen == ["/open", "/a", "/b", "/open"]
 
 
+@pytest.mark.extended
 def test_http_probing_stops_after_two_requests_when_a_service_starts_returning_403(server):
     server.pages = {f"/{it}": (403, "") for it in "abcdef"}
     send(server, answered=tuple(server.pages))
     assert server.seen == ["/a", "/b"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("port", "count"), [(81, 0), (82, 1)])
 def test_http_503_is_not_a_regression_on_an_nginx_site_limited_to_one_request_per_minute(
     tmp_path, port, count
@@ -193,16 +199,19 @@ def test_http_503_is_not_a_regression_on_an_nginx_site_limited_to_one_request_pe
     assert len(compare(before, after).lost) == count
 
 
+@pytest.mark.extended
 def test_nohup_out_is_excluded_from_the_file_count_of_a_data_directory(tmp_path):
     (tmp_path / "nohup.out").write_text("started")
     assert count_files(str(tmp_path), lambda _: False)["files"] == 0
 
 
+@pytest.mark.extended
 def test_http_probe_reports_a_redirect_loop_when_two_urls_redirect_to_each_other(server):
     server.pages = {"/": (302, "/a"), "/a": (302, "/")}
     assert send(server)["/"]["page"] == "a redirect loop"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("command", "is_asked"),
     [
@@ -219,6 +228,7 @@ def test_http_server_is_detected_by_its_program_name_and_not_by_its_arguments(co
     assert bool(questions(Path(words[0]).name, words, "9100/tcp")) is is_asked
 
 
+@pytest.mark.extended
 def test_non_empty_mysql_tables_are_counted_from_the_root_page_of_their_ibd_files(
     tmp_path, monkeypatch
 ):
@@ -232,6 +242,7 @@ def test_non_empty_mysql_tables_are_counted_from_the_root_page_of_their_ibd_file
     assert _read_mysql_files() == {"wiki": {"tables": 2, "filled": 1, "size": 2 * len(table(0))}}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("protocol", "reply", "result"),
     [
@@ -255,6 +266,7 @@ def test_smb_nfs_and_mqtt_probes_tell_an_accepted_connection_from_a_denied_one(
     assert answer.get("result") == result
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("line", "reason"),
     [

@@ -94,6 +94,7 @@ def test_every_topic_is_read_on_a_node_with_a_pod(healthy):
     assert healthy.clients.known
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("reader", "topic"), [("_read_containers", "engines"), ("read_directories", "directories")]
 )

@@ -77,6 +77,7 @@ def test_every_dialogue_has_a_recording():
     assert {protocol for protocol, _, _ in HEALTHY} == {*DIALOGUES}
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(("protocol", "script", "offers"), HEALTHY, ids=[row[0] for row in HEALTHY])
 def test_working_server_gets_the_whole_dialogue_and_is_accepted(greet, protocol, script, offers):
     answer = greet(protocol, script).answer
@@ -84,6 +85,7 @@ def test_working_server_gets_the_whole_dialogue_and_is_accepted(greet, protocol,
     assert (answer.certificate is not None) == (HANDSHAKE in script)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("protocol", "script", "old", "new"),
     [
@@ -101,6 +103,7 @@ def test_new_date_version_or_offer_is_not_reported(greet, protocol, script, old,
     assert (found.lost, found.warnings, found.compared) == ((), (), {"answer": 1})
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("protocol", "script", "text"),
     [

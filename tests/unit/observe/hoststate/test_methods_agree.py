@@ -191,6 +191,7 @@ def random_service(draw):
     return Service(9999 if end == "never starts" else start_s, run_s, 9999, end), False
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("seed", range(40))
 def test_drill_verify_and_twin_give_the_correct_verdict_for_a_random_recovery_timeline(
     verdicts, seed
@@ -201,6 +202,7 @@ def test_drill_verify_and_twin_give_the_correct_verdict_for_a_random_recovery_ti
     assert found == dict.fromkeys(found, "pass" if all(recovered) else "fail"), services
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("service", "verdict"),
     [(Service(0, 20, 1, "failed"), "fail"), (Service(40), "pass"), (Service(0, 45, 999), "fail")],
@@ -212,6 +214,7 @@ def test_drill_verify_and_twin_agree_on_a_late_crash_a_late_start_and_a_slow_res
     assert {*verdicts(service, Service()).values()} == {verdict}
 
 
+@pytest.mark.extended
 def test_service_still_starting_at_the_deadline_fails_a_drill_but_is_unproven_in_a_twin(verdicts):
     assert verdicts(Service(9999, waits_as="activating"), Service()) == {
         **dict.fromkeys(["drill", "after_reboot", "watch"], "fail"),
@@ -229,6 +232,7 @@ def test_host_never_passes_if_its_ssh_login_is_lost_during_the_stability_period(
             judge(method)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("method", [drill, after_reboot, watch, after_upgrade, rehearsal])
 def test_recovery_wait_passes_at_once_for_stable_services_and_fails_after_60s_if_one_exited(
     method, monkeypatch
@@ -266,6 +270,7 @@ def pair(*leaders, health=ClusterMemberHealth.HEALTHY):
     return cluster(member("nas", health, **nas), member("other", **other), resources=(LEADER,))
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("method", [drill, after_reboot, watch, after_upgrade])
 @pytest.mark.parametrize(
     ("after", "verdict"),

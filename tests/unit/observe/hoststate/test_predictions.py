@@ -92,6 +92,7 @@ def table_case(check, text):
     raise LookupError(f"no failing case of {check} says {text!r}")
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize(
     ("check", "example"), sorted({pair for checks in EXAMPLES.values() for pair in checks.items()})
 )

@@ -45,6 +45,7 @@ def host(monkeypatch):
     return LocalHost()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("threshold_s", "later"), [(0, "bytecode"), (600, "source")])
 def test_cached_agent_bytecode_is_sent_only_to_a_host_that_compiles_slowly(
     host, monkeypatch, threshold_s, later
@@ -62,6 +63,7 @@ def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
     assert host.programs == ["bytecode", "source"]
 
 
+@pytest.mark.extended
 def test_damaged_agent_bytecode_is_discarded(host):
     agent = remote.RemoteAgentRunner(_bytecode="AAAA")
     assert "the reader failed" in agent.run(host, "box", {}).reason

@@ -204,6 +204,7 @@ MOVED_ADDRESS = (
 )
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("boot", ["first", "second"])
 @pytest.mark.parametrize(
     ("had", "has", "next_job_s", "end_s"),

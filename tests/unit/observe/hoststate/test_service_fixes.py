@@ -68,6 +68,7 @@ LOSSES = {
 }
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("in_guest", [False, True], ids=["host", "guest"])
 @pytest.mark.parametrize("name", ["restic-prune", "promote", "it", "my-systemctl"])
 @pytest.mark.parametrize(("is_complete", "states"), LOSSES.values(), ids=LOSSES)
@@ -80,6 +81,7 @@ def test_renaming_changes_neither_label_nor_sudo_nor_form(is_complete, states, n
     assert renamed.with_sudo().data.command_line.startswith("sudo ")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("in_script", [False, True], ids=["unit", "script"])
 @pytest.mark.parametrize(
     ("command", "is_setup"),
@@ -195,6 +197,7 @@ def is_retried(systemd):
     return bool(retry_fix(APP, state(**units({APP: unit()})), state(units=systemd)).data.commands)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("setting", "expected"),
     [
@@ -221,6 +224,7 @@ def other_unit(name, *properties):
     )
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("shown", "expected"),
     [

@@ -84,6 +84,7 @@ def host():
         yield Host(stack)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "volume",
     [("/srv/host/films",), ("/srv/host",), ("/srv/host/films", "/srv/cache")],
@@ -104,6 +105,7 @@ def test_container_started_before_its_volume_was_mounted_is_reported_until_resta
     assert compare(before, host.read()).lost == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("volume", "reason"),
     [
@@ -126,6 +128,7 @@ def test_container_with_a_stale_bind_mounted_socket_is_reported_until_restarted(
     assert compare(before, host.read()).lost == ()
 
 
+@pytest.mark.extended
 def test_emptied_cache_volume_of_a_container_is_not_a_regression(host):
     host.run(MOUNT)
     host.start("/srv/host/films", "/srv/cache")
@@ -134,6 +137,7 @@ def test_emptied_cache_volume_of_a_container_is_not_a_regression(host):
     assert compare(before, host.read()).lost == ()
 
 
+@pytest.mark.extended
 def test_hung_container_mount_is_reported_as_a_regression_without_hanging_the_scan(host):
     hang = "exec 3<>/dev/fuse; mount -i -t fuse.sshfs -o fd=3,rootmode=40000,user_id=0,group_id=0 x"
     require_mount(f"{hang} /srv", "FUSE")

@@ -73,6 +73,7 @@ def test_firing_alert_that_a_restart_made_pending_is_not_new(stack, node):
     assert (results.items, results.untested) == ((), ("monitors/app/Old",))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("query", "end", "warnings", "expected"),
     [
@@ -136,6 +137,7 @@ def test_red_probe_is_joined_with_the_loss_of_its_port(stack, login):
     assert stack.now < 90
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("path", "verdict"),
     [
@@ -163,6 +165,7 @@ def test_monitor_that_stops_answering_is_unproven_without_waiting_for_the_budget
     assert stack.now < 100
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("has_uptime", [True, False], ids=["version 2", "version 1"])
 @pytest.mark.parametrize("budget", [90, 300])
 @pytest.mark.parametrize(("red", "verdict"), [([(0.5, 50)], "pass"), (FOREVER, "fail")])

@@ -30,6 +30,7 @@ def read(reader):
     return snapshot
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("kind", ["prometheus", "alertmanager", "uptime-kuma"])
 @pytest.mark.parametrize(
     "body", ["<html>", '{"data": null}', "[" * 5000], ids=["html", "null", "deep"]

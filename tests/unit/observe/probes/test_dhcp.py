@@ -82,6 +82,7 @@ print(RACK_DISCOVERS_HZ * OFFER_S / AGAIN_S)
 """
 
 
+@pytest.mark.extended
 def test_dhcp_request_rate_is_divided_by_the_slowness_factor() -> None:
     def rate(slowness):
         environment = {**os.environ, "BLACKSTART_SLOWNESS": slowness}

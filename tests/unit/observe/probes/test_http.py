@@ -33,6 +33,7 @@ async def test_http_probe_succeeds_only_on_the_expected_status() -> None:
     await asking.close()
 
 
+@pytest.mark.extended
 async def test_http_probe_does_not_follow_redirects() -> None:
     async with HttpServer(status=302) as server:
         asking, content = probe(server.url), probe(server.url, expect_status=302)
@@ -75,6 +76,7 @@ def test_invalid_ca_file_raises_a_usage_error(tmp_path: Path) -> None:
         create_tls_context(wrong)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("tunnelled", [False, True])
 async def test_http_probe_sends_the_same_request_directly_and_through_a_tunnel(
     tmp_path: Path, tunnelled: bool

@@ -78,6 +78,7 @@ def silence() -> dict[str, Any]:
     return found
 
 
+@pytest.mark.extended
 def test_measured_outage_range_contains_the_real_outage_duration(silence: dict[str, Any]) -> None:
     for seen, gap in zip(silence["outages"], silence["gaps"], strict=True):
         (outage,) = seen
@@ -103,6 +104,7 @@ def test_missing_icmp_permission_raises_probe_broken_with_a_fix() -> None:
     assert "ProbeBroken: no permission to send ICMP; run as root" in done.stderr
 
 
+@pytest.mark.extended
 async def test_ping_to_loopback_succeeds() -> None:
     sockets = IcmpEchoSocket()
     asking = IcmpProbe("icmp a", "guest/a", "127.0.0.1", 1.0, sockets)
@@ -125,6 +127,7 @@ def sends_by(monkeypatch: pytest.MonkeyPatch, kind: type[socket.socket]) -> None
     monkeypatch.setattr(icmp, "_open_icmp_socket", opened)
 
 
+@pytest.mark.extended
 async def test_ping_without_a_reply_fails_at_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     class Lost(socket.socket):
         def sendto(self, *_: object) -> int:
@@ -136,6 +139,7 @@ async def test_ping_without_a_reply_fails_at_the_timeout(monkeypatch: pytest.Mon
     await asking.close()
 
 
+@pytest.mark.extended
 async def test_full_send_buffer_skips_the_ping_instead_of_reporting_an_outage(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -254,6 +254,7 @@ def test_request_that_could_not_be_sent_is_skipped_and_not_counted_as_an_outage(
     assert all(sample.ok for sample in series.samples)
 
 
+@pytest.mark.extended(keep=1)
 @both
 def test_three_hundred_targets_are_probed_at_even_intervals(kind: type[Scripted]) -> None:
     """One loop asks all; none of them is forgotten, or asked twice in a period."""
@@ -314,6 +315,7 @@ def test_duplicate_probe_names_raise_a_usage_error() -> None:
         ProbeRunner([Scripted("a", good), Scripted("a", good)], CLOCK, 1.0)
 
 
+@pytest.mark.extended
 def test_runner_freezes_existing_objects_for_the_garbage_collector_until_stopped(monkeypatch):
     monkeypatch.setattr(gc, "unfreeze", unfreeze)  # tests/conftest.py disables it
     before, made = gc.get_freeze_count(), [[] for _ in range(2000)]

@@ -133,6 +133,7 @@ def test_plan_lists_and_proposes_first_the_services_with_clients() -> None:
     assert proposed_units(services, KILL, clients) == ("all",)
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("units", "fault", "unit", "refusal"),
     [

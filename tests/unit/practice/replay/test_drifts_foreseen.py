@@ -101,6 +101,7 @@ def test_without_a_drift_all_of_it_holds(rack: Rack) -> None:
     assert dict(seen(rack, RACK)) == {}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("case", ON_FILES, ids=lambda case: case.id)
 def test_a_drift_turns_red_what_it_names_and_nothing_else(
     case: IncidentReplayCase, rack: Rack, tmp_path: Path
@@ -128,6 +129,7 @@ def test_most_drifts_are_shown_here_already() -> None:
     assert len(ON_FILES) == len(CASES) - len(OTHERS)
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.id)
 def test_every_script_is_one_of_a_plain_shell(case: IncidentReplayCase) -> None:
     for step in (*case.drift.apply, *case.drift.fix):

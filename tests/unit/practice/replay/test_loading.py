@@ -37,6 +37,7 @@ def drill(**changes: Any) -> dict[str, Any]:
     return {**document()["drill"], **changes}
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
@@ -178,6 +179,7 @@ def test_the_set_has_drills_compound_ills_and_harmless_changes() -> None:
     assert sum(len({claim.check for claim in case.drift.red}) > 1 for case in CASES) >= 3
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.id)
 def test_what_a_drift_declares_is_an_inventory(case: IncidentReplayCase, tmp_path: Path) -> None:
     drill = case.drift.drill
@@ -188,6 +190,7 @@ def test_what_a_drift_declares_is_an_inventory(case: IncidentReplayCase, tmp_pat
     load_inventory(written)
 
 
+@pytest.mark.extended
 def test_what_leads_nowhere_cannot_be_declared(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="cannot set budget: there is no guests/k3s9"):
         inventory_with_changes(ROOT / "inventory/rack.yaml", {"guests/k3s9/budget": "9s"}, tmp_path)

@@ -110,6 +110,7 @@ def test_a_step_has_a_bound(rack: RackReplayEnvironment) -> None:
         rack.run(step)
 
 
+@pytest.mark.extended
 def test_the_mark_is_on_the_last_machine(
     rack: RackReplayEnvironment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -120,6 +121,7 @@ def test_the_mark_is_on_the_last_machine(
     assert {line.split("|")[1] for line in called(rack)} == {"nas1"}
 
 
+@pytest.mark.extended
 def test_what_is_not_well_is_told_by_machine(
     rack: RackReplayEnvironment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -129,6 +131,7 @@ def test_what_is_not_well_is_told_by_machine(
     assert rack.wait_until_healthy(0.0).startswith("pve1: web: no answer over HTTP; pve2: web: ")
 
 
+@pytest.mark.extended
 def test_verify_is_called_for_the_act(rack: RackReplayEnvironment) -> None:
     rack.checkout.joinpath("decision").write_text(json.dumps(decision()))
     seen = rack.verify("reboot:pve1", {})
@@ -148,6 +151,7 @@ def test_verify_without_a_decision_is_unproven(rack: RackReplayEnvironment) -> N
         rack.verify("reboot:pve1", {})
 
 
+@pytest.mark.extended
 def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     rack: RackReplayEnvironment, tmp_path: Path
 ) -> None:
@@ -168,6 +172,7 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     assert found.judgements_with(Verdict.FAIL).keys() == {BOOTS}
 
 
+@pytest.mark.extended
 def test_a_drill_that_was_killed_in_an_earlier_replay_is_open_no_more(
     rack: RackReplayEnvironment, tmp_path: Path
 ) -> None:
@@ -180,6 +185,7 @@ def test_a_drill_that_was_killed_in_an_earlier_replay_is_open_no_more(
     assert [path.name for path in (tmp_path / "drills").iterdir()] == ["one"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("summaries", ["", "one two"])
 def test_a_drill_without_its_summary_is_unproven(
     rack: RackReplayEnvironment, tmp_path: Path, summaries: str
@@ -190,6 +196,7 @@ def test_a_drill_without_its_summary_is_unproven(
         rack.drill(IncidentDrill.model_validate(document()["drill"]), {}, tmp_path / "drills")
 
 
+@pytest.mark.extended
 def test_what_the_owner_accepts_is_not_wrong() -> None:
     leave = {"accepted": {"reason": "no memory", "until": "2099-12-31"}}
     seen = parse_verify_result(decision(**leave))
@@ -198,11 +205,13 @@ def test_what_the_owner_accepts_is_not_wrong() -> None:
     assert (held.wrong, held.accepted, held.good) == ((), (), (EFI,))
 
 
+@pytest.mark.extended
 def test_what_does_not_apply_is_not_green() -> None:
     seen = parse_verify_result(decision(verdict="pass", not_applicable="k3s1 has no EFI disk"))
     assert (seen.good, seen.not_applicable) == ((), (EFI,))
 
 
+@pytest.mark.extended
 def test_a_refusal_of_a_drill_is_understood() -> None:
     seen = parse_drill_summary({**SUMMARY, "refused": ["healthy: k3s1 is ill"]})
     assert seen.refused == ("healthy: k3s1 is ill",)

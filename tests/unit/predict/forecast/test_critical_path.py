@@ -62,6 +62,7 @@ def test_no_critical_path_or_speedup_is_suggested_without_measured_boot_times():
     assert suggest_speedups(sources(DNS_LATE), REBOOT) == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "occasion", [REBOOT, COLD_START, ForecastOperation(fault="upgrade")], ids=lambda it: it.fault
 )
@@ -70,6 +71,7 @@ def test_no_startup_change_is_suggested_for_a_site_that_already_boots_efficientl
     assert suggest_speedups(known, occasion) == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("kind", "given", "deaf", "command"),
     [
@@ -145,6 +147,7 @@ def test_suggested_startup_changes_for_incus_use_boot_autostart_settings():
     assert re.fullmatch(r"incus config set maas boot.autostart.delay=\d\d", delay.command)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "units",
     [

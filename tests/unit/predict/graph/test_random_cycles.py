@@ -19,6 +19,8 @@ from blackstart.model.outages.boot_graph import (
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles
 from blackstart.reports.boot_graph.layout import _transitive_reduction
 
+pytestmark = pytest.mark.extended
+
 Pairs = set[tuple[str, str]]
 IDS = [f"part/{number}" for number in range(9)]
 PAIRS: st.SearchStrategy[Pairs] = st.sets(st.tuples(*[st.sampled_from(IDS)] * 2), max_size=24)

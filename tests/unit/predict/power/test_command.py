@@ -166,6 +166,7 @@ def test_power_command_prints_no_go_and_a_fix_when_mains_return_can_leave_hosts_
     assert len(svg.findall(".//*[@class='dead']")) == len(sites.NODES) + 1  # and the legend
 
 
+@pytest.mark.extended
 def test_power_command_prints_needed_and_available_time_when_the_battery_is_too_short(
     site: Site,
 ) -> None:
@@ -192,6 +193,7 @@ def test_power_command_is_unproven_when_the_site_is_unreachable(site: Site) -> N
         site.power()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("key", ["battery.runtime", "battery.runtime.low"])
 @pytest.mark.parametrize("value", ["65535", "-1", "0", None])
 def test_power_command_is_unproven_when_the_ups_reports_an_implausible_runtime(
@@ -225,10 +227,12 @@ def test_ups_misconfiguration_fails_exactly_one_power_check_with_a_fix_and_evide
     assert [other for other in OURS if isinstance(ending(other, RED[check]), Found)] == [check]
 
 
+@pytest.mark.extended
 def test_nas_shutdown_order_check_passes_when_the_nas_stops_last() -> None:
     assert ending("nas_stops_after_its_clients", sites.NAS_LAST) is None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("home", "verdict"),
     [(replace(HEALTHY, cycles_on_mains=None), "unproven"), (DEAD_WINDOW, "fail")],
@@ -248,6 +252,7 @@ def test_verify_stays_go_when_hosts_could_stay_off_after_a_badly_timed_mains_ret
     assert not (site.path / "reports/power").exists()
 
 
+@pytest.mark.extended
 def test_power_forecast_uses_shutdown_times_measured_in_drills(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -263,6 +268,7 @@ def test_power_forecast_uses_shutdown_times_measured_in_drills(
     assert any("(drill 7)" in line for line in found["battery_outlasts_the_shutdown"].evidence)
 
 
+@pytest.mark.extended
 def test_power_check_is_unproven_when_hosts_monitor_a_ups_missing_from_the_inventory(
     site: Site,
 ) -> None:
@@ -276,6 +282,7 @@ def test_power_check_is_unproven_when_hosts_monitor_a_ups_missing_from_the_inven
         assert decide((*found, good), act, inventory, today).word == "go"
 
 
+@pytest.mark.extended
 def test_site_without_a_ups_gets_no_power_findings_and_no_power_section_in_reports(
     site: Site,
 ) -> None:
@@ -289,6 +296,7 @@ def test_site_without_a_ups_gets_no_power_findings_and_no_power_section_in_repor
     assert output.startswith("home: the inventory declares no UPS")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("way", ["power", "--keep-forecast", "--alluredir=reports/results"])
 def test_html_reports_show_the_power_chart_and_the_shortest_outage_that_leaves_hosts_off(
     site: Site, way: str
@@ -319,6 +327,7 @@ def looks():
 """
 
 
+@pytest.mark.extended
 def test_verify_warns_when_mains_return_can_leave_hosts_off_and_saves_the_power_forecast(
     tmp_path: Path,
 ) -> None:
@@ -335,6 +344,7 @@ def test_verify_warns_when_mains_return_can_leave_hosts_off_and_saves_the_power_
     assert (tmp_path / "old/power/home.json").exists()
 
 
+@pytest.mark.extended
 def test_corrupt_power_forecast_file_is_reported_as_unreadable_in_the_html_reports(
     site: Site,
 ) -> None:
@@ -343,11 +353,13 @@ def test_corrupt_power_forecast_file_is_reported_as_unreadable_in_the_html_repor
     assert all("home.json cannot be read" in page for page in site.pages())
 
 
+@pytest.mark.extended
 def test_power_chart_draws_a_time_range_with_an_unknown_outcome_as_doubtful() -> None:
     svg = render_svg_file(sites.forecast(replace(HEALTHY, cycles_on_mains=None).setup()))
     assert (svg.count('class="doubt"'), svg.count('class="dead"')) == (len(sites.NODES) + 1, 1)
 
 
+@pytest.mark.extended
 def test_power_chart_escapes_site_and_machine_names() -> None:
     forecast = sites.forecast(DEAD_WINDOW.setup())
     svg = render_svg_file(forecast.model_copy(update={"site": ODD, "machines": {ODD: None}}))
@@ -355,6 +367,7 @@ def test_power_chart_escapes_site_and_machine_names() -> None:
     assert "$x$" in "".join(ElementTree.fromstring(svg).itertext())
 
 
+@pytest.mark.extended
 def test_power_chart_axis_compresses_a_long_wait_on_battery() -> None:
     axis = TimeAxis([3000.0, 3010.0, 3100.0])
     assert axis.x_position(3100.0) - axis.x_position(3000.0) > 2 * axis.x_position(3000.0)

@@ -348,6 +348,7 @@ CUTS: list[tuple[str, str, PowerSetup, History, str]] = [
 ]
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("kind", "cause", "name", "setup", "history", "words"),
     [
@@ -447,6 +448,7 @@ def test_outage_simulation_raises_value_error_for_a_step_that_can_never_happen(
         play(setup, history)
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("version", ["2.8.0", "2.8.1"])
 @pytest.mark.parametrize("name", histories("2.8.0"))
 def test_outage_simulation_matches_recordings_of_real_nut(version: str, name: str) -> None:

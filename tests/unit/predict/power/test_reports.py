@@ -43,6 +43,7 @@ def test_long_nut_hostsync_does_not_protect_a_slow_secondary_from_the_ups_outlet
     assert forecast(patient).verdict == "pass"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("version", "right"), [("2.8.4", "unproven"), ("2.8.5", "pass")])
 def test_nut_shutdownexit_setting_passes_from_version_2_8_5_and_is_unproven_before(
     version: str, right: str
@@ -52,6 +53,7 @@ def test_nut_shutdownexit_setting_passes_from_version_2_8_5_and_is_unproven_befo
     assert forecast(parts, stop="90s").verdict == right
 
 
+@pytest.mark.extended
 def test_power_forecast_reports_an_nfs_client_still_shutting_down_after_its_server_stops() -> None:
     """systemd/systemd 6115."""
     mounted = {"mounted +": "192.0.2.12:/vms /mnt/vms nfs4 rw,hard 0 0"}
@@ -59,6 +61,7 @@ def test_power_forecast_reports_an_nfs_client_still_shutting_down_after_its_serv
     assert problem.machines == ("a1", "a2")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "upsc",
     [

@@ -100,6 +100,7 @@ def test_unreachable_host_has_unknown_ups_monitoring_rather_than_none() -> None:
     assert not made.supplies["ups"].runtime_s.known
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("wrong", ["65535", "3932100", "-1", "0", "", "none", "nan", "inf"])
 def test_implausible_ups_value_is_treated_as_unknown(wrong: str) -> None:
     said = f" {wrong}".rstrip()
@@ -111,6 +112,7 @@ def test_implausible_ups_value_is_treated_as_unknown(wrong: str) -> None:
     assert alone({"upsc": low}).supplies["ups"].low_s.value is None
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("upsc", "conf", "low_s"),
     [
@@ -152,6 +154,7 @@ def test_cyberpower_delays_are_rounded_down_to_whole_minutes() -> None:
     assert (supply.off_delay_s.value, supply.on_delay_s.value) == (0, 120)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("parts", "runs"),
     [
@@ -168,6 +171,7 @@ def test_nut_shutdown_hook_counts_as_active_only_if_installed_and_enabled(
     assert alone(parts).machines["a1"].monitor.runs_hook.value is runs
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "stops"),
     [
@@ -188,6 +192,7 @@ def test_nut_shutdowncmd_counts_as_stopping_the_host_only_if_it_really_powers_of
     assert made.machines["a1"].monitor.stops.value is stops
 
 
+@pytest.mark.extended
 def test_upssched_timer_without_pipe_settings_is_ignored() -> None:
     parts = timed("upsmon -c fsd")
     assert alone(parts).machines["a1"].monitor.timers
@@ -195,6 +200,7 @@ def test_upssched_timer_without_pipe_settings_is_ignored() -> None:
     assert alone(broken).machines["a1"].monitor.timers == ()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("change", "starts"),
     [({}, False), ({NUT_CONF: 'UPSMON_OPTIONS="-p"'}, True)],
@@ -217,6 +223,7 @@ def test_nut_minsupplies_zero_and_the_distro_shutdown_hook_timeout_are_read() ->
     assert (monitor.ignores_ups, monitor.hook_timeout_s) == (True, 45)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("written", "seconds"), [("20", 20), ('"1m"', 60), ("soon", 0)])
 def test_nut_poweroff_wait_setting_is_parsed_into_seconds(
     written: str, seconds: float | None
@@ -225,6 +232,7 @@ def test_nut_poweroff_wait_setting_is_parsed_into_seconds(
     assert made.machines["a1"].monitor.reboots_after_s == seconds
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("script", "action"),
     [
@@ -266,6 +274,7 @@ def test_ups_timings_and_shutdown_timer_are_read_from_apcupsd_configuration() ->
     assert [(it.after_s.value, it.action) for it in monitor.timers] == [(60, "force")]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("journal", "drilled", "budget", "seconds"),
     [
@@ -309,6 +318,7 @@ def test_shutdown_duration_parser_skips_boots_whose_journal_lacks_the_shutdown_s
     assert read_shutdowns(lines) == (62.0,)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("wrong", ["65535", "-1", "0", "none"])
 def test_implausible_battery_runtime_makes_the_battery_margin_unproven(wrong: str) -> None:
     nodes = {name: body | {"stop_budget": "10s"} for name, body in document()["nodes"].items()}
@@ -340,6 +350,7 @@ def test_sleep_commands_in_ups_shutdown_scripts_are_added_to_the_modelled_delays
     assert (monitor.final_delay_s.value, monitor.reboots_after_s) == (120, 60)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("check", checks_in("test_ups"))
 def test_ups_checks_pass_on_a_healthy_nut_primary_and_secondary(check: str) -> None:
     """With a repeater for a driver, which lists no command that cycles the outlets."""
@@ -356,6 +367,7 @@ def test_ups_checks_pass_on_a_healthy_nut_primary_and_secondary(check: str) -> N
         assert verdict(EVERY[check], given | {"host": host}) in ("pass", "n/a")
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("check", checks_in("test_ups"))
 def test_ups_checks_are_skipped_without_root_when_nut_is_not_in_use(check: str) -> None:
     closed = Observed[object](source="ssh a1", error="no right", because=needs_root_cause("a1"))

@@ -84,12 +84,14 @@ def test_power_forecast_reports_only_missing_root_access_when_nut_files_are_unre
     assert line.endswith(f"{cause.problem}; inspect: {cause.fix}")
 
 
+@pytest.mark.extended
 def test_ups_that_reports_no_values_gives_one_unproven_line_that_suggests_upsc() -> None:
     silent = replace(HEALTHY, values=dict.fromkeys(VALUES))
     (line,) = unproven_lines(calculate(silent.document(), silent.hosts()))
     assert "`upsc ups@localhost`" in line
 
 
+@pytest.mark.extended
 def test_power_report_advises_calibrating_the_ups_when_it_reports_no_battery_runtime() -> None:
     home = replace(HEALTHY, values={"battery.runtime": None})
     assert "calibrate the UPS" in printed(calculate(home.document(), home.hosts()))

@@ -157,6 +157,7 @@ exec systemctl poweroff \\
     --no-wall"""
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("files", "started"),
     [
@@ -183,6 +184,7 @@ TRAP = {"etc/nut/nut.conf": 'MODE="none"\n', "etc/nut/ups.conf": "[ups]\n"}
 SERVES = {"clients": "127.0.0.1\n10.0.0.11\n"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("files", "reason"),
     [

@@ -72,6 +72,7 @@ def fetched(*servers: str, **changes: object) -> bytes:
         return file.read()
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("reply", "message", "requests"),
     [
@@ -289,6 +290,7 @@ def require_tokens(server: Web, storage: Web, login: str | None) -> None:
     server.answers["GET /token"], server.otherwise = issue, answer
 
 
+@pytest.mark.extended
 def test_registry_token_is_renewed_and_not_sent_to_blob_storage(secure: tuple[Web, Web]) -> None:
     require_tokens(*secure, login=None)
     assert members(newest(secure[0]))
@@ -300,6 +302,7 @@ def docker_login(directory: Path, server: Web) -> None:
     (directory / "config.json").write_text(json.dumps({"auths": auths}))
 
 
+@pytest.mark.extended
 def test_private_image_download_is_unproven_without_a_docker_login_for_its_registry(
     secure: tuple[Web, Web], tmp_path: Path
 ) -> None:

@@ -401,6 +401,7 @@ def test_pending_upgrade_checks_run_only_when_enabled_by_their_pytest_option(
     assert json.loads((pytester.path / "due.json").read_text()) == {"a1": "no pending upgrades"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("check", ["upgrade_has_room", "boot_has_room"])
 def test_capture_command_records_pending_upgrades_only_for_an_upgrade_check(
     check: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

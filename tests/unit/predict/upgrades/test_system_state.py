@@ -170,6 +170,7 @@ UNDECIDED = {
 }
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("text", LOSSES)
 def test_regression_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
     result = changes(*LOSSES[text])
@@ -179,6 +180,7 @@ def test_regression_after_an_upgrade_is_reported_with_a_fix(text: str) -> None:
     assert result.unread + result.pending == ()
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("case", HARMLESS)
 def test_normal_reboot_differences_are_not_reported_as_upgrade_regressions(case: str) -> None:
     result = changes(*HARMLESS[case])

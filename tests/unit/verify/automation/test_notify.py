@@ -75,6 +75,7 @@ def test_failure_notification_title_names_unrecovered_hosts_and_counts_their_dep
     assert "  guests_boot [pve1]: docker1 is off" in found.body.splitlines()
 
 
+@pytest.mark.extended
 def test_drills_of_one_run_are_sent_in_one_notification_with_the_worst_result_first(
     tmp_path: Path,
 ) -> None:
@@ -123,6 +124,7 @@ def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> No
     assert "blackstart recover" in found.body
 
 
+@pytest.mark.extended
 def test_notification_is_truncated_and_its_secrets_are_redacted(receiver: Receiver) -> None:
     register_secret("hunter2-hunter2")
     said = f"password=abcdefgh\nhunter2-hunter2 {'x' * 999}"
@@ -135,6 +137,7 @@ def test_notification_is_truncated_and_its_secrets_are_redacted(receiver: Receiv
     assert "\n" not in sent["title"]
 
 
+@pytest.mark.extended
 def test_notification_is_delivered_and_the_heartbeat_monitor_pinged(
     receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -168,6 +171,7 @@ def test_notification_is_delivered_and_the_heartbeat_monitor_pinged(
     assert "s3cret" not in said
 
 
+@pytest.mark.extended
 def test_failed_notification_delivery_returns_an_error_without_raising(
     receiver: Receiver, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -181,6 +185,7 @@ def test_failed_notification_delivery_returns_an_error_without_raising(
     )
 
 
+@pytest.mark.extended
 def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path: Path) -> None:
     (tmp_path / "ntfy").write_text(receiver.url("json"))
     (tmp_path / "ntfy").chmod(0o600)
@@ -221,6 +226,7 @@ def late_finding(drills: Path, site: str) -> None:
     update_under_lock(findings_file(drills, site), owned)
 
 
+@pytest.mark.extended
 def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path: Path) -> None:
     site, drills = load(resolve_shipped("inventory/rack.yaml")), tmp_path / "drills"
     late_finding(drills, site.site)
@@ -236,6 +242,7 @@ def test_drill_notification_lists_overdue_action_items_on_its_last_line(tmp_path
     assert told[0].body.splitlines()[-1] == line
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("exit_code", "verdict"), [(0, "pass"), (1, "fail")])
 def test_failed_test_without_a_drill_fails_the_notification(
     tmp_path, monkeypatch, exit_code, verdict
@@ -252,6 +259,7 @@ def test_failed_test_without_a_drill_fails_the_notification(
     assert [message.verdict for message in sent] == [verdict]
 
 
+@pytest.mark.extended
 def test_overdue_findings_are_printed_with_owner_and_due_date(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -265,6 +273,7 @@ def test_overdue_findings_are_printed_with_owner_and_due_date(
     assert capsys.readouterr().err.startswith("the findings could not be saved: ")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("words", "where"),
     [

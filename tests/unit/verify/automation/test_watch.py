@@ -267,6 +267,7 @@ def test_nightly_watch_notifies_of_an_overdue_finding_once_and_again_if_its_due_
         assert site.night(DISABLED) == []
 
 
+@pytest.mark.extended
 def test_undelivered_notifications_are_resent_in_order_and_no_heartbeat_is_sent_until_then(site):
     alive = site.secret("alive", site.receiver.url("http"))
     site.declare(notify=site.inventory["notify"] | {"alive": alive})
@@ -310,6 +311,7 @@ def test_watch_notification_is_still_sent_when_the_disk_is_too_full_to_save_stat
     assert len(site.receiver.got) == 1
 
 
+@pytest.mark.extended
 def test_missed_nightly_run_appears_on_the_status_page_and_is_notified_once(site, monkeypatch):
     published = {}
     monkeypatch.setattr(mqtt, "publish", lambda _, messages: published.update(messages))
@@ -377,6 +379,7 @@ def test_finding_whose_declaration_was_removed_is_not_called_fixed():
     assert (compared.fixed, compared.gone) == ([], [DISABLED])
 
 
+@pytest.mark.extended
 def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(site, monkeypatch):
     units = site.file.parent
     for name, inventory in (("monthly", site.file), ("other", units / "other.yaml")):
@@ -414,6 +417,7 @@ def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(s
     assert "start blackstart-monthly.timer" in str(night())
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("content", ["", "[]", '{"format": 1}', '{"format": "x"}', "\0"])
 def test_damaged_watch_state_file_is_moved_aside_and_reported(site, content):
     site.night()
@@ -462,6 +466,7 @@ def test_failed_weekly_boot_test_of_a_host_clone_stays_failed_until_the_next_wee
     assert site.commands == ["--twin"]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("part", ["kernel", "packages", "files"])
 @pytest.mark.parametrize(
     ("policy", "verdict", "commands"),
@@ -532,6 +537,7 @@ def test_watch_status_server_serves_no_files_and_rejects_unknown_host_headers(si
             pass
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [

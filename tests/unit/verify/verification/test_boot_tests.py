@@ -29,6 +29,7 @@ def test_go_without_a_judged_boot_recommends_a_twin_first(home):
     assert "--after reboot:nas" in result.output
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("ages_s", "since", "needs_twin"),
     [

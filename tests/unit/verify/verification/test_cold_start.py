@@ -48,6 +48,7 @@ def test_the_other_nodes_are_judged_if_one_has_no_new_boot(home, app, is_reachab
     assert "nas rebooted" in result.output
 
 
+@pytest.mark.extended
 def test_a_node_that_is_started_late_is_not_listed_as_uncompared(home, app):
     home.reboot()
     app.reachable = False
@@ -69,6 +70,7 @@ def test_a_named_host_is_awaited_although_another_responds(home, monkeypatch, af
     assert named is (complete if waits else partial)
 
 
+@pytest.mark.extended
 def test_checking_for_a_cold_start_keeps_a_planned_reboot(home, app):
     home.run("verify --before reboot:app")
     home.run("verify --before cold-start")

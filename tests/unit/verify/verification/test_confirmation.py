@@ -86,6 +86,7 @@ def test_watch_runs_again_30_minutes_after_a_boot(home, monkeypatch):
     assert RebootDetector().needs_run(load(home.file), None)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
 def test_printed_accept_command_accepts_exactly_one_failure(home, hosts):
     home.disabled, home.broken = {NGINX}, {PHOTOS}
@@ -105,6 +106,7 @@ def test_printed_accept_command_accepts_exactly_one_failure(home, hosts):
     assert f"accepted since then: units/{NGINX}, units/{PHOTOS}" in done.output
 
 
+@pytest.mark.extended
 def test_reboot_summary_lists_the_failures_that_were_accepted_since_the_reboot(home):
     home.run("verify --before reboot:nas")
     home.broken.add(NGINX)
@@ -116,6 +118,7 @@ def test_reboot_summary_lists_the_failures_that_were_accepted_since_the_reboot(h
     )
 
 
+@pytest.mark.extended
 def test_verify_accept_with_an_unknown_failure_id_raises_a_usage_error_listing_valid_ids(home):
     home.run("verify")
     home.broken.add(NGINX)
@@ -125,6 +128,7 @@ def test_verify_accept_with_an_unknown_failure_id_raises_a_usage_error_listing_v
         home.run("verify --accept nginx")
 
 
+@pytest.mark.extended
 def test_verify_lists_a_service_that_is_down_after_a_reboot_before_other_failed_checks(home):
     home.run("verify")
     home.broken.add(NGINX)

@@ -199,6 +199,7 @@ GOOD_BOOT, TWIN_PASSES = run(boot=boot()), run(finding("twin_boots"))
 WEB = of_drill("services-answer", target="web")
 
 
+@pytest.mark.extended(keep=10)
 @pytest.mark.parametrize(
     ("item", "later", "closed_by"),
     [

@@ -51,6 +51,7 @@ def test_withdrawn_command_stays_only_in_the_journal_and_the_pack(home):
     assert b"DROP" in files["drill/summary.json"]
 
 
+@pytest.mark.extended
 def test_only_the_loader_of_old_files_splits_a_fix_from_a_sentence():
     files = (ROOT / "blackstart").rglob("*.py")
     callers = [file for file in files if "split_fix(" in file.read_text().replace("def split_", "")]

@@ -33,6 +33,7 @@ def test_after_reboot_has_one_blocker_for_a_predicted_loss(home):
     assert f"no other unit: systemctl enable --now {NGINX}\n" in output
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("fields", "is_shown"),
     [
@@ -116,6 +117,7 @@ def test_port_that_a_repair_has_reopened_is_no_loss_of_the_next_boot():
         assert len(without_repairs(result, [older]).losses) == losses
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("problem", "blockers"), [(f"{NGINX} has no user", 1), ("no time", 2)])
 def test_check_without_items_does_not_block_again_if_a_loss_quotes_it(home, problem, blockers):
     home.more = [finding("can_start", Verdict.FAIL, problem, fix="correct it")]

@@ -77,6 +77,7 @@ def test_repair_is_withdrawn_if_its_cause_returns(failed):
     assert "works now, but its cause" in failed.refusal()
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("way_out", ["owner", "attended pass"])
 def test_failed_retest_needs_the_owner_or_an_attended_pass(failed, way_out):
     failed.repair(NGINX)
@@ -92,6 +93,7 @@ def test_failed_retest_needs_the_owner_or_an_attended_pass(failed, way_out):
     assert failed.refusal() is None
 
 
+@pytest.mark.extended
 def test_reboot_that_loses_the_item_again_disproves_its_repair(failed):
     failed.repair(NGINX)
     failed.run("verify")
@@ -109,6 +111,7 @@ def test_any_scenario_of_the_same_fault_is_the_retest(failed, fault, state):
     assert failed.states() == {NGINX: state}
 
 
+@pytest.mark.extended
 def test_same_loss_in_another_scenario_is_the_same_finding(failed):
     failed.running.add(NGINX)
     failed.drill("test_own[nas]")
@@ -118,6 +121,7 @@ def test_same_loss_in_another_scenario_is_the_same_finding(failed):
     assert failed.status().headline.word == "GO"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("obstacle", ["unreachable", "deleted drill"])
 def test_item_that_cannot_be_read_is_cited_with_its_age(failed, obstacle):
     failed.repair(NGINX)
@@ -130,6 +134,7 @@ def test_item_that_cannot_be_read_is_cited_with_its_age(failed, obstacle):
     assert ("not confirmed yet" in marked.output, failed.refusal()) == (True, None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ending", ["recorded", "unrecorded"])
 def test_later_removal_is_not_blamed_on_the_boot_of_a_drill(home, ending):
     home.drill(ending=ending)
@@ -137,21 +142,25 @@ def test_later_removal_is_not_blamed_on_the_boot_of_a_drill(home, ending):
     assert (home.run("verify --before reboot:nas").exit_code, boots(home)) == (0, [])
 
 
+@pytest.mark.extended
 def test_failed_boot_is_not_listed_as_a_pass_after_its_repair(failed):
     failed.repair(NGINX)
     assert (failed.run("verify --after reboot").exit_code, boots(failed)) == (0, [])
 
 
+@pytest.mark.extended
 def test_boot_after_which_the_drill_was_locked_out_stays_failed(home):
     home.drill(ending="locked out")
     assert (home.run("verify").exit_code, boots(home), home.states()) == (1, [], {"nas": "running"})
 
 
+@pytest.mark.extended
 def test_accepting_the_loss_of_a_drill_gives_go(failed):
     assert failed.run(f"verify --after reboot --accept hosts/nas/units/{NGINX}").exit_code == 0
     assert failed.states() == {NGINX: "closed"}
 
 
+@pytest.mark.extended
 def test_crash_soon_after_a_drill_fails_its_boot_everywhere(home):
     home.drill()
     home.crashed.add(NGINX)
@@ -161,6 +170,7 @@ def test_crash_soon_after_a_drill_fails_its_boot_everywhere(home):
     assert (home.run("verify").exit_code, home.status().headline.word) == (0, "GO")
 
 
+@pytest.mark.extended
 def test_later_read_settles_an_unproven_boot(home, monkeypatch):
     readable = home.state
 
@@ -175,6 +185,7 @@ def test_later_read_settles_an_unproven_boot(home, monkeypatch):
     assert (home.run("verify --after reboot").exit_code, boots(home)) == (0, [Verdict.PASS])
 
 
+@pytest.mark.extended
 def test_drill_does_not_hide_the_loss_of_an_unobserved_reboot(home):
     home.broken.add(NGINX)
     home.reboot()
@@ -184,11 +195,13 @@ def test_drill_does_not_hide_the_loss_of_an_unobserved_reboot(home):
     assert [finding["item"] for finding in home.findings()] == [f"hosts/nas/units/{NGINX}"]
 
 
+@pytest.mark.extended
 def test_lost_item_stays_expected_in_the_next_boot(failed):
     failed.reboot()
     assert (failed.run("verify").exit_code, boots(failed)) == (1, [Verdict.FAIL])
 
 
+@pytest.mark.extended
 def test_each_loss_of_an_observed_reboot_is_closed_by_its_own_id(home):
     home.broken.update(UNITS)
     home.reboot()
@@ -198,6 +211,7 @@ def test_each_loss_of_an_observed_reboot_is_closed_by_its_own_id(home):
     assert [finding["state"] for finding in home.findings()] == ["closed", "failing"]
 
 
+@pytest.mark.extended
 def test_removing_a_declared_service_closes_its_findings(home):
     home.declare(services=LINKS)
     home.links_answers = False
@@ -209,6 +223,7 @@ def test_removing_a_declared_service_closes_its_findings(home):
     assert [finding["state"] for finding in home.findings()] == ["closed", "closed"]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("cause", "is_flaky"), [("disabled", False), ("broken", True)])
 def test_only_a_recurring_failure_without_an_identified_cause_is_flaky(home, cause, is_flaky):
     for _ in range(2):
@@ -226,6 +241,7 @@ def test_only_a_recurring_failure_without_an_identified_cause_is_flaky(home, cau
     assert line.flaky is is_flaky
 
 
+@pytest.mark.extended
 def test_finding_of_format_5_is_split_and_keeps_its_id_and_owner(home):
     home.disabled.update(UNITS)
     home.drill()

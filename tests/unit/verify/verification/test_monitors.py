@@ -70,6 +70,7 @@ def test_declared_monitor_that_cannot_be_read_is_unproven(home):
     expect(home, BEFORE, 3, "Prometheus on nas was not read")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("ending", ["repaired", "accepted", "closed", "tolerated"])
 def test_red_probe_stays_open_until_it_is_dealt_with(home, ending):
     expect(home, BEFORE, 0)
@@ -88,6 +89,7 @@ def test_red_probe_stays_open_until_it_is_dealt_with(home, ending):
     expect(home, "verify", 0)
 
 
+@pytest.mark.extended
 def test_red_probe_is_reported_with_the_lost_unit_behind_its_port(home, monkeypatch):
     monkeypatch.setattr(
         "blackstart.observe.monitors.baseline.port_owners", lambda _: {"80/tcp": NGINX}
@@ -99,12 +101,14 @@ def test_red_probe_is_reported_with_the_lost_unit_behind_its_port(home, monkeypa
     assert len(home.findings()) == 1
 
 
+@pytest.mark.extended
 def test_probe_that_an_upgrade_breaks_is_a_blocker(home):
     home.run("verify --before upgrade")
     home.login.red = [(0, inf)]
     expect(home, "verify --after upgrade", 1, "is still red")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("retest", ["drill", "reboot"])
 def test_drills_finding_closes_only_on_a_retest_in_which_the_probe_was_green(home, retest):
     judge_hosts = home._judge

@@ -33,6 +33,7 @@ def place(home, monkeypatch):
     return lambda host, inside=SERVING: placed.update(host=host, inside=inside)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("has_watch_run", [False, True])
 @pytest.mark.parametrize("nodes", [("nas", "app"), ("app", "nas")])
 @pytest.mark.parametrize("exit_code", [0, 1])
@@ -51,6 +52,7 @@ def test_moved_container_is_judged_once(home, place, has_watch_run, nodes, exit_
     assert text.count(f"nginx.service # on {new}") == exit_code, result.output
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("exit_code", [0, 1])
 def test_guest_on_an_unread_node_is_judged_when_the_command_is_repeated(home, place, exit_code):
     place("nas")

@@ -43,6 +43,7 @@ def test_reboot_report_gives_the_recovered_unit_count_of_a_peer_host_in_text_and
     assert boot["neighbours"]["app"]["came_back"] == boot["coverage"]["came_back"] == {"unit": 3}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("watch_runs", ["never", "before the reboot", "after the reboot"])
 def test_verify_fails_until_a_service_that_stopped_on_a_peer_of_the_rebooted_host_is_fixed(
     home, app, watch_runs
@@ -90,6 +91,7 @@ def test_service_stopped_on_purpose_on_another_host_is_a_warning_with_a_start_co
     assert (code, f"systemctl start {PHOTOS}" in text) == (0, True)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("returns", [True, False])
 def test_verify_passes_and_lists_a_peer_unreachable_before_the_reboot_as_not_compared(
     home, app, returns
@@ -103,6 +105,7 @@ def test_verify_passes_and_lists_a_peer_unreachable_before_the_reboot_as_not_com
     assert (code, "not compared: app: it was not read before the reboot" in text) == (0, True)
 
 
+@pytest.mark.extended
 def test_verify_after_reboot_fails_while_a_peer_host_is_unreachable_and_passes_once_reachable(
     home, app
 ):
@@ -116,6 +119,7 @@ def test_verify_after_reboot_fails_while_a_peer_host_is_unreachable_and_passes_o
     assert (code, "neighbour app: 3 units came back" in text) == (0, True)
 
 
+@pytest.mark.extended
 def test_verify_after_reboot_fails_when_a_service_is_down_on_another_host_that_also_rebooted(
     home, app
 ):
@@ -126,6 +130,7 @@ def test_verify_after_reboot_fails_when_a_service_is_down_on_another_host_that_a
     assert [after(home)[0], after(home)[0]] == [1, 1]
 
 
+@pytest.mark.extended
 def test_loss_from_an_earlier_reboot_of_another_host_does_not_fail_this_reboot(home, app):
     home.run("verify")
     app.broken.add(PHOTOS)
@@ -136,6 +141,7 @@ def test_loss_from_an_earlier_reboot_of_another_host_does_not_fail_this_reboot(h
     assert after(home)[0] == 0
 
 
+@pytest.mark.extended
 def test_loss_on_another_host_is_reported_with_the_time_at_which_the_service_ended(home, app):
     def state_with_failed_service():
         failed = SystemdUnit(active="failed", sub="failed", file="enabled", ended_s=600)
@@ -151,6 +157,7 @@ def test_loss_on_another_host_is_reported_with_the_time_at_which_the_service_end
     assert any(f"lost at {local_time(moment)}" in text for moment in times)
 
 
+@pytest.mark.extended
 def test_deliberate_stops_on_another_host_are_searched_from_the_time_of_its_baseline(
     home, app, monkeypatch
 ):
@@ -180,6 +187,7 @@ def neighbourhood(unreachable=(), **memories):
     return NeighbourHosts(HostObservationRequest(memories=memories, began=day(2)), {}, unreachable)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("file_format", "at", "is_baseline"),
     [
@@ -201,6 +209,7 @@ def test_state_of_a_peer_is_its_baseline_only_if_read_between_the_last_run_and_t
     assert (hosts.baseline("app") is not None) is is_baseline
 
 
+@pytest.mark.extended
 def test_peer_is_compared_for_the_announced_reboot_when_two_hosts_have_rebooted():
     hosts = neighbourhood(
         app=StoredHostRecord(latest=read_at(day(1))),
@@ -210,6 +219,7 @@ def test_peer_is_compared_for_the_announced_reboot_when_two_hosts_have_rebooted(
     assert hosts.baseline("app").beside.host == "nas"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("nas", "unreachable", "is_pinned"),
     [
@@ -231,6 +241,7 @@ def test_earlier_state_of_a_peer_is_kept_while_a_host_is_about_to_reboot_recentl
     assert hosts.prepare("app").pinned == (app.pinned if is_pinned else None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("stored", "expected"), [("nas", ["nas"]), ("other", ["other", "nas"])])
 def test_peer_gets_exactly_one_baseline_for_each_reboot_of_another_host(stored, expected):
     good = PreRebootBaseline(
@@ -242,6 +253,7 @@ def test_peer_gets_exactly_one_baseline_for_each_reboot_of_another_host(stored, 
     assert [kept.beside.host for kept in hosts.prepare("app").good] == expected
 
 
+@pytest.mark.extended
 def test_reboot_lists_peers_without_a_login_or_a_current_state_as_not_compared():
     seen = {"nas": HostObservation(state=HostState(), memory=StoredHostRecord(boot=boot()))}
     hosts = neighbourhood(app=StoredHostRecord(latest=read_at(day(1))))

@@ -49,6 +49,7 @@ def test_maximum_allowed_boot_time_comes_from_the_inventory_entry_of_the_node_or
     assert [boot_budget_s(site(), it) for it in ("nas", "box")] == [10, 60]
 
 
+@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize(
     ("found", "options", "waited_s", "verdict"),
     [

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from blackstart.model.results.finding import CAME_BACK, Severity
 from blackstart.model.results.verdict import Verdict
 from tests.support.reports.page_text import texts
@@ -29,6 +31,7 @@ def test_status_page_marks_a_service_reboot_tested_only_if_it_ran_before_the_reb
     assert services(home)["photos"] == "could not be checked"
 
 
+@pytest.mark.extended
 def test_status_banner_after_a_successful_reboot_also_shows_the_number_of_warnings(home):
     home.more = [finding("minor", Verdict.FAIL, "a detail", severity=Severity.WARNING)]
     home.watch()
@@ -55,6 +58,7 @@ def test_status_page_does_not_mark_a_service_broken_because_an_unrelated_error_h
     assert services(home)["photos"] == "running; checks only"
 
 
+@pytest.mark.extended
 def test_status_page_says_host_did_not_fully_come_back_after_a_bad_reboot(home):
     home.watch()
     home.broken.add(NGINX)

@@ -62,6 +62,7 @@ def test_boot_race_fails_verify_when_found_then_blocks_a_cold_start_but_only_war
     assert home.run(COLD_START).exit_code == 1
 
 
+@pytest.mark.extended
 def test_boot_race_finding_stays_open_after_a_passing_reboot_twin_run_or_drill(home):
     run_races(home, PHOTOS)
     home.reboot(clean=False)
@@ -72,6 +73,7 @@ def test_boot_race_finding_stays_open_after_a_passing_reboot_twin_run_or_drill(h
     assert open_races() == [PHOTOS]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lost", "fields", "remaining"),
     [
@@ -114,6 +116,7 @@ def test_accepting_one_boot_race_does_not_accept_the_race_of_another_service(hom
     assert len(graph.races) == 2
 
 
+@pytest.mark.extended
 def test_printed_close_command_closes_a_boot_race_finding(home):
     run_races(home, PHOTOS)
     home.close_as_printed(home.run(COLD_START).output)
@@ -121,6 +124,7 @@ def test_printed_close_command_closes_a_boot_race_finding(home):
     assert home.run(COLD_START).exit_code == 0
 
 
+@pytest.mark.extended
 def test_watch_and_status_page_report_a_boot_race_until_it_is_fixed(home):
     home.watch()
     run_races(home, PHOTOS)
@@ -132,6 +136,7 @@ def test_watch_and_status_page_report_a_boot_race_until_it_is_fixed(home):
     assert set(home.views().values()) == {"go"}
 
 
+@pytest.mark.extended
 def test_boot_race_found_without_an_inventory_also_blocks_runs_with_the_inventory(home):
     named = {"command": "verify root@nas", "named": True}
     assert run_races(home, PHOTOS, **named).exit_code == 1

@@ -93,6 +93,7 @@ def test_detected_reboot_triggers_verification_until_a_run_has_evaluated_it(home
     assert not detector.needs_run(inventory, None)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
 def test_verify_after_reboot_passes_only_if_the_host_rebooted_and_all_services_recovered(
     home, hosts
@@ -123,6 +124,7 @@ def test_verify_rejects_an_invalid_after_option_with_a_usage_error(home, options
         home.run(f"verify --after {options}")
 
 
+@pytest.mark.extended
 def test_watch_waits_for_a_slow_service_after_a_reboot_and_notifies_once(home, monkeypatch):
     def read(*_):
         reads.append(home.state())

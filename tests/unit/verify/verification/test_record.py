@@ -56,6 +56,7 @@ def test_finding_that_a_running_service_is_not_enabled_stays_open_after_the_serv
     assert home.run("verify").exit_code == 0
 
 
+@pytest.mark.extended
 def test_host_level_finding_is_not_reported_fixed_while_a_service_is_down_after_a_reboot(home):
     home.more = [finding("by_hand", Verdict.FAIL, "port 8130 was opened by hand")]
     home.broken.add(NGINX)
@@ -74,6 +75,7 @@ def test_earlier_failure_stays_no_go_while_the_host_is_unreachable(home):
     assert (home.run("verify").exit_code, decisions(home)) == (1, {"no-go"})
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("hosts", ["", "root@nas"])
 @pytest.mark.parametrize("ending", ["twin", "reboot", "close"])
 def test_failure_in_a_vm_clone_is_no_go_until_a_good_boot_or_the_owner_closes_it(
@@ -97,6 +99,7 @@ def test_failure_in_a_vm_clone_is_no_go_until_a_good_boot_or_the_owner_closes_it
     assert verify().exit_code == 0
 
 
+@pytest.mark.extended
 def test_verify_is_no_go_until_a_service_broken_in_a_drill_is_fixed_even_if_a_rerun_passes(home):
     home.broken.add(NGINX)
     assert (home.drill(), home.drill()) == ([NGINX], [])
@@ -106,6 +109,7 @@ def test_verify_is_no_go_until_a_service_broken_in_a_drill_is_fixed_even_if_a_re
     assert (home.run("verify --twin").exit_code, decisions(home)) == (0, {"go"})
 
 
+@pytest.mark.extended
 def test_unreverted_injected_fault_is_no_go_even_with_a_risk_acceptance(home):
     home.run("verify")
     make(DRILLS, Story(node="nas", stops_after="fault.injected"))
@@ -138,12 +142,14 @@ def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(
     assert home.run("verify").exit_code == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}"])
 def test_suggested_risk_acceptance_entry_is_valid_yaml_for_names_with_special_characters(item):
     (line,) = acceptance_entries("check", "nas", [item])
     assert YAML(typ="safe").load(line)[0]["item"] == item
 
 
+@pytest.mark.extended
 def test_watch_notifies_when_a_check_wide_risk_acceptance_hides_a_newly_failing_unit(home):
     home.disabled.add(PHOTOS)
     home.accept(None)
@@ -155,6 +161,7 @@ def test_watch_notifies_when_a_check_wide_risk_acceptance_hides_a_newly_failing_
     assert home.watch() == ""
 
 
+@pytest.mark.extended
 def test_risk_acceptance_for_one_unit_does_not_hide_a_failure_of_another_unit():
     def check(*later):
         with deferring_accepted({PHOTOS}):
@@ -168,6 +175,7 @@ def test_risk_acceptance_for_one_unit_does_not_hide_a_failure_of_another_unit():
         check(NGINX)
 
 
+@pytest.mark.extended
 def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
     slow = VerifyEvidence(datetime.now(UTC), [finding(ENABLED)], {"nas": home.state()})
     home.disabled.add(NGINX)
@@ -176,6 +184,7 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
     assert (result.verdict, decisions(home)) == (Verdict.FAIL, {"no-go"})
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("writer", ["reports.findings.book", "verify.verification.stored_states"])
 def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_history_entry(
     home, writer
@@ -194,6 +203,7 @@ def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_histor
     assert len(json.loads(home.run("history --json -").stdout)["reboots"]) == 1
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", ["findings/rack.json", "verify/states/rack/nas.json"])
 def test_corrupt_state_file_makes_verify_unproven_and_is_not_overwritten(home, file):
     home.run("verify")
@@ -203,6 +213,7 @@ def test_corrupt_state_file_makes_verify_unproven_and_is_not_overwritten(home, f
     assert Path("reports", file).read_text() == "{"
 
 
+@pytest.mark.extended
 def test_drill_finding_stored_in_the_old_file_format_still_blocks_a_reboot(home):
     home.broken.add(NGINX)
     home.drill()
@@ -215,6 +226,7 @@ def test_drill_finding_stored_in_the_old_file_format_still_blocks_a_reboot(home)
     assert json.loads(file.read_text())["findings"][0]["details"]["targets"] == ["nas"]
 
 
+@pytest.mark.extended
 def test_status_page_is_not_green_while_a_service_is_down_even_if_the_risk_is_accepted(home):
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
@@ -231,6 +243,7 @@ def test_status_page_is_not_green_while_a_service_is_down_even_if_the_risk_is_ac
     assert home.run(close).exit_code == 0
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("first", ["", "root@nas"])
 def test_failure_in_a_vm_clone_is_no_go_whether_hosts_come_from_inventory_or_arguments(home, first):
     def verify(hosts, options=""):
@@ -243,6 +256,7 @@ def test_failure_in_a_vm_clone_is_no_go_whether_hosts_come_from_inventory_or_arg
     assert (verify(second, "--twin"), verify(first)) == (0, 0)
 
 
+@pytest.mark.extended
 def test_slow_verify_run_does_not_reopen_a_finding_that_a_newer_run_saw_fixed(home, monkeypatch):
     def slow_checks(*arguments, **options):
         monkeypatch.setattr("blackstart.verify.verification.run.run_checks", home.run_checks)
@@ -259,12 +273,14 @@ def test_slow_verify_run_does_not_reopen_a_finding_that_a_newer_run_saw_fixed(ho
     assert decisions(home) == {"go"}
 
 
+@pytest.mark.extended
 def test_verify_reports_an_edited_service_config_as_untested_unless_run_with_a_twin(home):
     home.changed = {"nas": [{"unit": NGINX, "files": ["/etc/nginx/nginx.conf"]}]}
     assert "so untested" in home.run("verify").output
     assert "so untested" not in home.run("verify --twin").output
 
 
+@pytest.mark.extended
 def test_watch_status_shows_no_go_when_a_later_manual_verify_failed(home, monkeypatch):
     monkeypatch.setattr("blackstart.verify.automation.systemd.is_installed", lambda _: False)
     home.watch()
@@ -273,6 +289,7 @@ def test_watch_status_shows_no_go_when_a_later_manual_verify_failed(home, monkey
     assert re.search(r"^now +NO-GO", home.run("watch status").output, re.MULTILINE)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("completed_writes", range(6))
 def test_watch_killed_between_file_writes_still_reports_a_failed_service_by_its_next_run(
     home, completed_writes

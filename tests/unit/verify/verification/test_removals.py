@@ -53,6 +53,7 @@ def removals(logs, command, *packages, at="12:00:05", startup="packages remove",
     return {key: removal.is_named for key, removal in find_removals(lines, BEFORE, LOST).items()}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("command", "is_named"),
     [

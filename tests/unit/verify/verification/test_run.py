@@ -44,6 +44,7 @@ def verify(home, **options):
     return run_verify(request_of(home, **options))
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
@@ -176,6 +177,7 @@ def test_verify_waits_for_a_rebooted_host_unless_an_earlier_wait_has_failed(
     assert calls == [(awaited, is_forecast)]
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("broken", "options", "is_shown"),
     [

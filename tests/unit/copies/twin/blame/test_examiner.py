@@ -32,6 +32,7 @@ NO_CORAL = "No EdgeTPU was detected"
 NO_ZIGBEE = "No such file or directory, cannot open /dev/zigbee"
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", [APP, "app"], ids=["unit", "container"])
 @pytest.mark.parametrize(("line", "packets", "what"), LACKS, ids=[it[0] for it in LACKS])
 def test_failed_service_is_unproven_when_it_cannot_reach_another_machine_from_the_twin(
@@ -41,6 +42,7 @@ def test_failed_service_is_unproven_when_it_cannot_reach_another_machine_from_th
     assert reasons(losses) == {name: f"the twin cannot {what}"}
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "line", [*(it[0] for it in LACKS), NO_GPU, NO_CORAL, NO_ZIGBEE, "cannot open /mnt/media/db"]
 )
@@ -55,11 +57,13 @@ def test_service_failure_is_not_attributed_to_a_twin_limitation_from_a_log_messa
     assert reasons(losses) == {APP: None, "app": None}
 
 
+@pytest.mark.extended
 def test_failed_service_with_an_empty_log_is_unproven_when_its_outbound_connection_failed(twin):
     (loss,) = twin.explain({APP: Program(packets=connect(NAS, 1883))})
     assert f"{NAS} port 1883: it tried to reach this in the twin" in loss.evidence
 
 
+@pytest.mark.extended
 def test_service_exit_on_a_port_conflict_is_a_real_failure_despite_an_earlier_dns_error(twin):
     log = ["Temporary failure in name resolution", "bind: Address already in use"]
     (loss,) = twin.explain({APP: Program(log, look_up("example.org"))})
@@ -67,6 +71,7 @@ def test_service_exit_on_a_port_conflict_is_a_real_failure_despite_an_earlier_dn
     assert f"it lacks example.org in the twin, but it ended with: app: {log[1]}" in loss.evidence
 
 
+@pytest.mark.extended
 def test_service_with_an_unreachable_peer_is_unproven_despite_an_early_syntax_error_in_its_log(
     twin,
 ):
@@ -75,6 +80,7 @@ def test_service_with_an_unreachable_peer_is_unproven_despite_an_early_syntax_er
     assert loss.lack is not None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "line", "packets"),
     [
@@ -96,6 +102,7 @@ def test_container_is_unproven_when_dockers_resolver_cannot_forward_its_query(tw
     assert reasons(twin.explain({"app": program})) == {"app": "the twin cannot resolve nas.lan"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "packets",
     [
@@ -114,12 +121,14 @@ def test_service_failure_is_not_blamed_on_the_twin_if_its_requests_were_answered
     assert reasons(twin.explain({APP: Program(packets=packets)})) == {APP: None}
 
 
+@pytest.mark.extended
 def test_service_failure_is_not_blamed_on_missing_devices_or_peers_that_it_never_tried_to_use(twin):
     held = {APP: ServiceOpenResources(frozenset(ZIGBEE), peers=frozenset({PeerAddress(NAS, 1883)}))}
     losses = twin.explain({APP: Program()}, devices=ZIGBEE, held=held, dropped=[NAS])
     assert reasons(losses) == {APP: None}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("dropped", "is_unproven"), [([NAS], True), ([], False)])
 def test_failed_service_in_a_twin_lacking_perl_is_unproven_only_if_its_traffic_was_dropped(
     twin, dropped, is_unproven
@@ -133,16 +142,19 @@ def test_failed_service_in_a_twin_lacking_perl_is_unproven_only_if_its_traffic_w
 # --- Devices and mounts.
 
 
+@pytest.mark.extended
 def test_unit_is_unproven_when_it_opens_a_device_that_only_the_host_has(twin):
     losses = twin.explain({APP: Program([NO_ZIGBEE], opens=["/dev/zigbee"])}, devices=ZIGBEE)
     assert reasons(losses) == {APP: "the twin lacks /dev/zigbee"}
 
 
+@pytest.mark.extended
 def test_unit_fails_when_it_opens_a_device_that_the_host_lacks_too(twin):
     losses = twin.explain({APP: Program([NO_ZIGBEE], opens=["/dev/zigbee"])})
     assert reasons(losses) == {APP: None}
 
 
+@pytest.mark.extended
 def test_only_the_failed_unit_that_opens_the_missing_device_is_unproven(twin):
     programs = {f"app{n}.service": Program() for n in range(7)}
     programs["zigbee.service"] = Program(opens=["/dev/zigbee"])
@@ -150,6 +162,7 @@ def test_only_the_failed_unit_that_opens_the_missing_device_is_unproven(twin):
     assert [it.subject for it in losses if it.lack] == ["zigbee.service"]
 
 
+@pytest.mark.extended
 def test_failed_container_is_unproven_when_it_uses_a_coral_usb_device_on_the_host(twin):
     coral = "/dev/bus/usb/002/003"
     held = {"container frigate": ServiceOpenResources(frozenset({coral}))}
@@ -157,6 +170,7 @@ def test_failed_container_is_unproven_when_it_uses_a_coral_usb_device_on_the_hos
     assert reasons(losses) == {"frigate": f"the twin lacks {coral}"}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("status", "reason"),
     [
@@ -176,12 +190,14 @@ def test_container_that_cannot_be_created_is_unproven_only_if_it_needs_a_host_de
     assert reasons(twin.explain({"app": program}, devices=devices)) == {"app": reason}
 
 
+@pytest.mark.extended
 def test_container_that_docker_never_started_is_a_failure_even_if_the_twin_lacks_its_device(twin):
     program = Program(status={"started": "2001-01-01T00:00:00Z"})
     held = {"container app": ServiceOpenResources(frozenset(ZIGBEE))}
     assert reasons(twin.explain({"app": program}, devices=ZIGBEE, held=held)) == {"app": None}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("opens", "reason"), [(["/mnt/media/db"], "the twin cannot mount /mnt/media"), ([], None)]
 )
@@ -194,6 +210,7 @@ def test_unit_failure_is_blamed_on_an_nfs_mount_the_twin_lacks_only_if_the_unit_
     assert reasons(losses)[APP] == reason
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("shown", "reason"),
     [
@@ -216,6 +233,7 @@ NEVER_STARTED = {"ActiveState": "inactive", "InactiveExitTimestampMonotonic": 0}
 MEDIA = "mnt-media.mount"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("result", "host", "reason"),
     [
@@ -233,6 +251,7 @@ def test_unit_that_requires_remote_fs_target_is_unproven_without_the_nas(
     assert reasons(losses)[APP] == reason
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("file", ["enabled", "disabled"])
 def test_mount_missing_in_the_twin_explains_a_stopped_dependent_unit_only_if_the_unit_is_enabled(
     twin, file
@@ -246,6 +265,7 @@ def test_mount_missing_in_the_twin_explains_a_stopped_dependent_unit_only_if_the
     assert reasons(twin.explain({APP: program}, host, now)) == {MEDIA: NO_NAS.reason, **failure}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("file", "is_unproven"), [("enabled", True), ("disabled", False)])
 def test_out_of_memory_twin_makes_an_inactive_unit_unproven_only_if_the_unit_is_enabled(
     twin, file, is_unproven
@@ -262,6 +282,7 @@ STARTING = SystemdUnit(active="activating", sub="start-pre", file="enabled")
 WAITING = NEVER_STARTED | {"Job": 71}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("unit", "program", "job"),
     [
@@ -281,6 +302,7 @@ def test_unit_waiting_for_an_nfs_mount_or_device_that_the_twin_lacks_is_unproven
     assert all(found.values())
 
 
+@pytest.mark.extended
 def test_failed_service_is_unproven_when_the_diagnostic_command_times_out_in_the_twin(
     twin, monkeypatch
 ):
@@ -292,6 +314,7 @@ def test_failed_service_is_unproven_when_the_diagnostic_command_times_out_in_the
     assert loss.lack == examiner.NOT_EXAMINED
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("packets", "lack"), [(connect(NAS, 1883), examiner.NOT_EXAMINED), ([], None)]
 )
@@ -306,6 +329,7 @@ def test_failed_service_over_the_diagnosis_quota_is_unproven_unless_another_is_a
 # --- Services that depend on each other.
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("port", "is_unproven"), [(5432, True), (5433, False)])
 def test_unit_is_unproven_when_it_connects_to_the_port_of_an_unproven_unit(twin, port, is_unproven):
     programs = {
@@ -331,20 +355,24 @@ def explain_status_500(twin, backend, other, host=None):
     return next(it.lack and it.lack.reason for it in losses if "photos.lan" in it.text)
 
 
+@pytest.mark.extended
 def test_http_500_is_a_failure_when_only_an_unrelated_unit_needs_another_machine(twin):
     assert explain_status_500(twin, [], "mqtt.service") is None
 
 
+@pytest.mark.extended
 def test_http_500_in_a_twin_is_unproven_when_the_backend_needs_an_unreachable_remote_host(twin):
     reason = explain_status_500(twin, connect(NAS, 3306), "mqtt.service")
     assert reason == f"the twin cannot reach {NAS} port 3306"
 
 
+@pytest.mark.extended
 def test_http_500_is_unproven_when_a_local_database_is_unproven(twin):
     host = {"databases": server("PostgreSQL", "/srv/a", tables=4)}
     assert explain_status_500(twin, [], "db.service", host) is not None
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("jobs", "unfinished_boot"),
     [
@@ -364,6 +392,7 @@ def test_unfinished_boot_is_not_reported_when_it_only_waits_for_an_unproven_unit
     assert reasons(losses) == {APP: "the twin cannot resolve nas.lan", **unfinished_boot}
 
 
+@pytest.mark.extended
 def test_examiner_reuses_its_result_for_a_failed_service_instead_of_restarting_it_again(twin):
     twin.install({APP: Program(packets=connect(NAS, 1883))})
     before = snapshot({APP: RUNNING})
@@ -387,6 +416,7 @@ def record(tmp_path):
     return tmp_path / "nas.services"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("packets", [connect(NAS, 1883), look_up("nas.lan")], ids=["ip", "name"])
 def test_unreachable_peer_is_not_blamed_if_the_service_ran_without_it_in_an_earlier_twin(
     twin, record, packets
@@ -396,6 +426,7 @@ def test_unreachable_peer_is_not_blamed_if_the_service_ran_without_it_in_an_earl
     assert any("it came back in an earlier twin" in it for it in loss.evidence)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("packets", [connect(NAS, 5432), look_up("nas.lan")], ids=["ip", "name"])
 def test_failed_service_is_unproven_if_it_contacts_a_remote_port_not_seen_in_the_previous_twin(
     twin, record, packets
@@ -405,6 +436,7 @@ def test_failed_service_is_unproven_if_it_contacts_a_remote_port_not_seen_in_the
     assert loss.lack is not None
 
 
+@pytest.mark.extended
 def test_service_failing_after_minutes_is_unproven_even_if_it_once_ran_without_its_remote_peer(
     twin, record
 ):

@@ -56,6 +56,7 @@ def test_decision_is_no_go_when_a_service_accepted_as_untested_fails_in_the_twin
     assert decision(found, accept=accept(None, BROKEN)) == "no-go"
 
 
+@pytest.mark.extended
 def test_twin_report_counts_recovered_units_and_lists_untestable_services_as_not_compared(twin):
     trial = trial_of(twin, *PROGRAMS)
     assert "; 2 of 5 units, " in summary(trial)
@@ -63,6 +64,7 @@ def test_twin_report_counts_recovered_units_and_lists_untestable_services_as_not
     assert {gap.partition(": ")[0] for gap in gaps} == {MQTT, BACKUP}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("unit", "command", "has_fix"),
     [
@@ -79,6 +81,7 @@ def test_finding_suggests_a_two_twin_drill_only_if_the_remote_dependency_is_in_t
     assert ("drill --twin --twin-of nas --twin-of broker" in finding.fix) == has_fix
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("unit", "names_drill"), [(BACKUP, True), (MQTT, False)])
 def test_finding_names_the_offline_drill_only_for_a_public_peer(twin, unit, names_drill):
     results = findings(trial_of(twin, unit), "blackstart verify root@nas --twin")

@@ -127,6 +127,7 @@ def test_frozen_disk_returns_the_original_lvm_volume_and_metadata_after_the_host
     assert seen == before[: free.start] + nas.disk.read_bytes()[free] + before[free.stop :]
 
 
+@pytest.mark.extended
 def test_auto_revert_is_set_up_before_lvcreate_and_cleaned_up_with_the_snapshot(nas):
     with nas.hold(), pytest.raises(Refusal, match="snapshots for twins"), lock(nas):
         pass
@@ -139,6 +140,7 @@ def test_auto_revert_is_set_up_before_lvcreate_and_cleaned_up_with_the_snapshot(
         assert not nas.snapshot.exists()
 
 
+@pytest.mark.extended
 def test_keyboard_interrupt_removes_the_host_snapshot_and_leaves_no_open_fault(nas):
     with pytest.raises(KeyboardInterrupt), nas.hold():
         raise KeyboardInterrupt
@@ -146,6 +148,7 @@ def test_keyboard_interrupt_removes_the_host_snapshot_and_leaves_no_open_fault(n
     assert not nas.open_faults()
 
 
+@pytest.mark.extended
 def test_site_lock_stays_held_until_the_last_of_several_snapshots_is_released(nas):
     with nas.hold():
         with nas.hold() as second:
@@ -154,6 +157,7 @@ def test_site_lock_stays_held_until_the_last_of_several_snapshots_is_released(na
             pass
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("consent", "reason"),
     [
@@ -166,6 +170,7 @@ def test_host_is_not_snapshotted_without_valid_twin_snapshot_consent(nas, consen
         assert not nas.events
 
 
+@pytest.mark.extended
 def test_host_is_not_snapshotted_outside_the_maintenance_window(nas):
     day = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")[(TODAY.weekday() + 3) % 7]
     window = f"window: {{days: [{day}], opens: '02:00', closes: '03:00', timezone: UTC}}"
@@ -173,17 +178,20 @@ def test_host_is_not_snapshotted_outside_the_maintenance_window(nas):
         assert not nas.events
 
 
+@pytest.mark.extended
 def test_host_is_not_snapshotted_while_drills_are_halted(nas):
     halt(nas.state, "home", "moving the rack")
     with expect_live_disks(nas, "moving the rack"):
         assert not nas.events
 
 
+@pytest.mark.extended
 def test_host_is_not_snapshotted_while_a_drill_holds_the_site_lock(nas):
     with lock(nas), expect_live_disks(nas, "is locked by"):
         assert not nas.events
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("step", "reason"), [("arm", "could not be armed"), ("vg_seqno", "has changed")]
 )
@@ -196,6 +204,7 @@ def test_host_is_not_snapshotted_if_the_revert_timer_fails_or_the_lvm_layout_cha
         assert not nas.open_faults()
 
 
+@pytest.mark.extended
 def test_failed_lvcreate_is_undone_and_the_twin_falls_back_to_the_live_disks(nas):
     nas.failing["lvcreate"] = 5
     with expect_live_disks(nas, "lvcreate failed"):
@@ -203,12 +212,14 @@ def test_failed_lvcreate_is_undone_and_the_twin_falls_back_to_the_live_disks(nas
         assert not nas.open_faults()
 
 
+@pytest.mark.extended
 def test_releasing_a_snapshot_raises_unproven_when_the_snapshot_was_lost_while_in_use(nas):
     with pytest.raises(Unproven, match="LVM group vg0 on nas was lost"), nas.hold():
         nas.failing["dmsetup"] = 1
     assert not nas.open_faults()
 
 
+@pytest.mark.extended
 def test_halt_request_removes_an_in_use_snapshot_and_later_disk_reads_raise_unproven(
     nas, monkeypatch
 ):
@@ -224,6 +235,7 @@ def test_halt_request_removes_an_in_use_snapshot_and_later_disk_reads_raise_unpr
         drill()
 
 
+@pytest.mark.extended
 def test_reading_a_host_snapshot_raises_unproven_after_the_auto_revert_timer_has_fired(nas):
     def drill():
         with nas.hold() as disks:
@@ -234,6 +246,7 @@ def test_reading_a_host_snapshot_raises_unproven_after_the_auto_revert_timer_has
         drill()
 
 
+@pytest.mark.extended
 def test_unconfirmed_snapshot_removal_stays_an_open_fault_until_recover_removes_the_snapshot(nas):
     with pytest.raises(Unproven, match=r"not confirmed.*recover"), nas.hold():
         nas.failing["lvremove"] = Unreachable("no route")

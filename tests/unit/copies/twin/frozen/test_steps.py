@@ -122,6 +122,7 @@ def test_zfs_checkpoint_is_not_left_behind_when_the_dead_man_timer_fires_during_
     assert not host.checkpoint.exists()
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("marked", "created"), [(OURS, OURS), ("-", OURS), (OURS, THEIRS)])
 def test_zfs_undo_removes_the_legacy_snapshot_that_recorded_checkpoint_ownership(
     host, marked, created

@@ -47,6 +47,7 @@ def test_race_search_needs_at_most_seven_boots_regardless_of_the_service_count(s
     assert search.survived >= {*uses}
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize("gave_up_s", [1, 70, None])
 @pytest.mark.parametrize("is_observed", [True, False])
 @pytest.mark.parametrize("provider", KINDS)
@@ -201,6 +202,7 @@ def test_boot_error_makes_the_race_search_unproven_and_untested_dependencies_are
     assert any(line.endswith("before the network") for line in result(search).evidence)
 
 
+@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("seed", [*range(60), 80, 249, 478, 664])
 def test_race_search_on_random_unit_graphs_fixes_every_race_without_false_positives(seed):
     chance = random.Random(seed)

@@ -61,6 +61,7 @@ def table(*rows):
     return pytest.mark.parametrize(("expected", "was", "now", "options"), rows)
 
 
+@pytest.mark.extended(keep=5)
 @table(
     row("held since the start", "loss", connected()),
     row("idle since the start", "loss", connected(age=MONTH, idle_s=DAY)),
@@ -137,6 +138,7 @@ def test_missing_listening_socket_is_reported_unless_the_port_was_random(
     assert outcome(judge(was, now, **options)) == expected
 
 
+@pytest.mark.extended(keep=5)
 @table(
     row("database from the start", "loss", holding("/srv/app.db", mode="write")),
     row("database from later", "warning", DATABASE),
@@ -201,6 +203,7 @@ def test_loss_of_a_services_file_device_or_worker_fails_only_if_the_service_evid
     assert outcome(judge(was, now, **options)) == expected
 
 
+@pytest.mark.extended(keep=5)
 @table(
     row("persistent", "loss", {}, REPEATED),
     row("name lookup", "loss", {}, logging("wget: bad address 'nas.lan'", 30, 60, 90)),

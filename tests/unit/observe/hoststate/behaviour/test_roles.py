@@ -66,6 +66,7 @@ def running(kind, directory):
                 os.killpg(main.pid, signal.SIGKILL)
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("kind", "role"),
     [

@@ -87,6 +87,7 @@ BOOTS = {
 }
 
 
+@pytest.mark.extended(keep=5)
 @pytest.mark.parametrize(("before", "after", "expected"), BOOTS.values(), ids=BOOTS)
 def test_vm_counts_as_booted_only_if_it_shows_the_same_os_activity_as_before_the_reboot(
     before, after, expected
@@ -123,6 +124,7 @@ def test_vm_screenshot_is_requested_only_if_the_boot_appears_stuck(activity, age
     assert needs_screenshot(vm(), vm(activity, age_s=age_s, process="9@9")) is expected
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("name", "activity", "line"),
     [

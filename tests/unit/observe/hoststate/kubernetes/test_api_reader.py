@@ -149,6 +149,7 @@ def test_healthy_reboot_passes_with_only_harmless_requests(drill):
     assert TOKEN not in drill.saved["host-states.json"]
 
 
+@pytest.mark.extended
 def test_pod_that_does_not_return_fails_unless_it_is_tolerated(drill):
     entry = "{path: hosts/Kubernetes/workloads/default/pod/game, reason: a test, until: 2099-01-01}"
     for more, verdict in (("", Verdict.FAIL), (f"tolerate: [{entry}]", Verdict.PASS)):
@@ -159,6 +160,7 @@ def test_pod_that_does_not_return_fails_unless_it_is_tolerated(drill):
         assert ("pod/game" in judgement.reason) is (verdict is Verdict.FAIL)
 
 
+@pytest.mark.extended
 def test_cordoned_node_fails_and_the_clusters_gaps_are_still_listed(drill):
     drill.start()
     after = recorded("after_reboot")
@@ -169,6 +171,7 @@ def test_cordoned_node_fails_and_the_clusters_gaps_are_still_listed(drill):
     assert "the answers of the cluster's DNS" in gaps
 
 
+@pytest.mark.extended
 def test_pod_statuses_from_the_previous_boot_do_not_count(drill):
     drill.start()
     judgements, _ = drill.finish(
@@ -177,6 +180,7 @@ def test_pod_statuses_from_the_previous_boot_do_not_count(drill):
     assert [judgement.verdict for judgement in judgements] == [Verdict.FAIL] * 5
 
 
+@pytest.mark.extended
 def test_ready_node_whose_kubelet_is_silent_is_unproven(drill):
     drill.start()
     drill.renewals = itertools.repeat(0)
@@ -185,6 +189,7 @@ def test_ready_node_whose_kubelet_is_silent_is_unproven(drill):
     assert "its kubelet has not reported" in judgement.reason
 
 
+@pytest.mark.extended
 def test_ingress_that_fails_is_a_loss_even_while_the_api_is_down(drill):
     drill.start()
     drill.lan.status = 502
@@ -195,6 +200,7 @@ def test_ingress_that_fails_is_a_loss_even_while_the_api_is_down(drill):
     assert [reasons[text] for text in reasons if "could not be read" in text] == [Verdict.UNPROVEN]
 
 
+@pytest.mark.extended
 def test_changed_corefile_and_dns_service_without_pods_fail(drill):
     drill.start()
     after = recorded("after_reboot")
@@ -207,6 +213,7 @@ def test_changed_corefile_and_dns_service_without_pods_fail(drill):
     assert "a ready pod behind the cluster's DNS at 10.43.0.10 is missing" in reasons
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("status", "verdicts"), [(403, []), (401, [Verdict.UNPROVEN])])
 def test_narrow_token_is_a_gap_and_a_rejected_one_is_unproven(drill, status, verdicts):
     drill.server.answers[f"GET {PODS}"] = Reply(status, body=b'{"message": "pods is forbidden"}')
@@ -217,6 +224,7 @@ def test_narrow_token_is_a_gap_and_a_rejected_one_is_unproven(drill, status, ver
     assert ("apply the role in docs/how-to/k3s.md" in gaps) is (status == 403)
 
 
+@pytest.mark.extended
 def test_address_outside_the_sites_networks_gets_no_request(drill):
     status = {"loadBalancer": {"ingress": [{"ip": "203.0.113.7"}]}}
     find(drill.responses, INGRESSES, "blog")["status"] = status
@@ -226,6 +234,7 @@ def test_address_outside_the_sites_networks_gets_no_request(drill):
     assert "no declared machine is on its network" in gaps
 
 
+@pytest.mark.extended
 def test_refused_requests_are_not_repeated(drill):
     drill.responses = recorded("before_reboot", with_game=True)
     drill.lan.status = 401
@@ -236,6 +245,7 @@ def test_refused_requests_are_not_repeated(drill):
     assert "the cluster refused earlier requests" in gaps
 
 
+@pytest.mark.extended
 def test_refusals_after_the_fault_do_not_pass_once_no_request_may_be_sent(drill):
     drill.start()
     drill.states.site.kubernetes_reader.client.connector.refusals = 3
@@ -244,6 +254,7 @@ def test_refusals_after_the_fault_do_not_pass_once_no_request_may_be_sent(drill)
     assert {judgement.verdict for judgement in judgements} == {Verdict.UNPROVEN}
 
 
+@pytest.mark.extended
 def test_api_is_not_read_if_a_server_has_a_login_or_the_site_is_a_twin(drill):
     site = drill.connect()
     cluster = Cluster()

@@ -55,6 +55,7 @@ CONTAINER = {"container": True}
 OTHER_PAGE = warning("with another page", subject="q#page")
 
 
+@pytest.mark.extended(keep=5)
 @table(
     case("same", page(), page()),
     case("error", page(), reply(error="reset"), lost("and now fails: reset", after="reset")),

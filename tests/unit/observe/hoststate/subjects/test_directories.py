@@ -1,5 +1,7 @@
 """When the files, the mount or the socket behind a service's path count as lost."""
 
+import pytest
+
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
 from blackstart.observe.hoststate.model import (
     DatabaseServer,
@@ -241,6 +243,7 @@ ROOT_ONLY = {"mounts": {"/": MountedFilesystemState(source="/dev/sda", type="ext
 BENEATH = "it started before /srv was mounted...order app.service after...After=)"
 
 
+@pytest.mark.extended(keep=10)
 @table(
     case(
         "read-only", volume(), volume(writable=False), lost("read-only", fix="findmnt -T /srv/app")

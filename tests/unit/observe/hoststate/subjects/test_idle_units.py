@@ -69,6 +69,7 @@ class Host:
         return compare(before, reader.read(before))
 
 
+@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("name", "after"),
     [
@@ -89,6 +90,7 @@ def test_unit_regressions_are_the_same_whether_or_not_inactive_units_are_queried
     assert brief == host.compare({name: after}, is_brief=False)
 
 
+@pytest.mark.extended
 def test_systemctl_show_skips_inactive_static_units_missing_units_and_docker_netns_mounts(tmp_path):
     Host(tmp_path).compare({}, is_brief=True)
     shown = {*(tmp_path / "shown").read_text().split()}

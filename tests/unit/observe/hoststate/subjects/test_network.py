@@ -41,6 +41,7 @@ A, B, V6, ULA = "10.0.0.1/24", "10.0.0.2/24", "2001:db8:0:1::5/64", "fd00::5/64"
 MISSING, NEW = lost("is missing"), warning("is new")
 
 
+@pytest.mark.extended(keep=5)
 @table(
     case("gone", static(A), static(), lost("on eth0 is missing", needs=("interface eth0",))),
     case("second gone", static(A, B), static(A), lost("is missing", needs=())),
