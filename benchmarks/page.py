@@ -75,20 +75,21 @@ FIRST_DRILL_ROWS = {
 
 
 def first_drill(result: dict[str, Any]) -> Iterator[str]:
-    """Describe the duration of the README's demo, beside that of an earlier version."""
-    runs = [result[name] for name in ("baseline", "current") if name in result]
-    yield "`tox -e demo` runs four drills on four emulated hosts. It starts in a clean clone on a"
-    yield "bare Debian, with no cache and no KVM (one run for each version, back to back).\n"
-    yield "| |" + "".join(f" {run['version']} |" for run in runs)
+    """Describe the duration of the quick demo, beside that of the full demo."""
+    titles = {"baseline": "full demo", "current": "`--quick`"}
+    names = [name for name in titles if name in result]
+    runs = [result[name] for name in names]
+    yield "`tox -e demo` runs four drills on emulated machines, or with `--quick` two on a"
+    yield "container. It starts in a clean clone on a bare Debian, with no cache and no KVM (one"
+    yield "run each, back to back).\n"
+    yield "| |" + "".join(f" {titles[name]} (`{result[name]['revision']}`) |" for name in names)
     yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
         yield f"| {title} |" + "".join(f" {run[key]} |" for run in runs)
     if len(runs) == 2:
-        earlier, later = (run["before_s"] + run["judging_s"] for run in runs)
-        ratio = later / earlier
-        yield f"\nBefore the faults and for judging, the later version takes {ratio:.2f} times as"
-        yield "long."
-        yield goal("at most 0.7 times the baseline", ratio <= 0.7, f"{ratio:.2f}")
+        ratio = runs[1]["total_s"] / runs[0]["total_s"]
+        yield f"\nThe quick demo takes {ratio:.2f} times as long."
+        yield goal("at most 0.4 times the baseline", ratio <= 0.4, f"{ratio:.2f}")
     memory_mib, silence_s = runs[-1]["memory_mib"], runs[-1]["silence_s"]
     yield goal("at most 4 GiB", memory_mib <= 4096, f"{memory_mib} MiB")
     yield goal("a line at least every 30 s", silence_s <= 30, f"{silence_s} s without one")

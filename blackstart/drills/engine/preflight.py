@@ -225,21 +225,20 @@ class DrillPreflight(DrillComponent):
                 self.site, self.previous.facts if self.previous.is_current else None
             )
             site = replace(self.site, recent_services=CachedServicesSource(self.site))
-            self._plan_faults(replace(site, facts=facts))
-            for plan in drill.plans:
-                self._show_plan(plan, facts)
-            self._warn_of_blockers()
-            drill.before = with_undeclared_guests_before(
-                site.inventory, self._retry_if_silent(facts()), drill.plans
-            )
+            with self._listening_for_offers(facts):
+                self._plan_faults(replace(site, facts=facts))
+                for plan in drill.plans:
+                    self._show_plan(plan, facts)
+                self._warn_of_blockers()
+                drill.before = with_undeclared_guests_before(
+                    site.inventory, self._retry_if_silent(facts()), drill.plans
+                )
             self.log.save_facts("facts-before.json", drill.before)
             self.measurements = create_measurements(drill)
             for measurement in self.measurements:
                 measurement.on_planned()
-            requests = [
-                SafetyGuardContext(site, drill.options, plan, drill.before, is_follow_up=number > 0)
-                for number, plan in enumerate(drill.plans)
-            ]
+            first = SafetyGuardContext(site, drill.options, drill.plan, drill.before)
+            requests = [first, *(first.for_follow_up(plan) for plan in drill.plans[1:])]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
                 raise Refusal(list(dict.fromkeys(refusals)))
@@ -252,6 +251,20 @@ class DrillPreflight(DrillComponent):
                 self.log.save_facts("facts-before.json", drill.before)
         for measurement in self.measurements:
             measurement.on_approved()
+
+    @contextmanager
+    def _listening_for_offers(self, facts: CachedFactsSource) -> Iterator[None]:
+        """Listen for DHCP servers during the block, if it has to take a new snapshot."""
+        if self.site.offer_listener is not None and facts.latest is None:
+            self.site.offer_listener.start()
+        try:
+            yield
+        finally:
+            self._discard_offers()
+
+    def _discard_offers(self) -> None:
+        if self.site.offer_listener is not None:
+            self.site.offer_listener.discard()
 
     def _start_observing(self) -> None:
         """Read the hosts' baselines, and start the probes and the measurements."""
@@ -292,6 +305,7 @@ class DrillPreflight(DrillComponent):
         is_decided = options.refuse_blockers or "blockers" in options.waive
         if blockers and will_run and not is_decided and options.confirm is not None:
             question = f"{self.drill.plan.target} may not come back. Run the drill anyway?"
+            self._discard_offers()  # the answer may take long
             if not options.confirm(question):
                 raise Refusal(["blockers: the drill was not confirmed, so no fault was injected"])
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import Any, Protocol
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Protocol, TypeVar
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.options import DrillOptions
@@ -14,6 +15,8 @@ from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import read_with_peers
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +33,21 @@ class SafetyGuardContext:
     """Whether the fault is injected after another one."""
     is_outlook: bool = False
     """Whether the drill is a later one, so that the site's present state must not refuse it."""
+    host_reads: dict[tuple[str, str], Any] = field(default_factory=dict, compare=False)
+    """The results of ``read_hosts``, by guard and host."""
+
+    def for_follow_up(self, plan: FaultPlan) -> SafetyGuardContext:
+        """Return the input for a follow-up fault, which reuses the reads for the first fault."""
+        return replace(self, plan=plan, is_follow_up=True)
+
+    def read_hosts(
+        self, guard: str, read: Callable[[Iterable[str]], Mapping[str, T]], hosts: Sequence[str]
+    ) -> dict[str, T]:
+        """Read these hosts for a guard. A follow-up fault reads only those that are new."""
+        known = self.host_reads if self.is_follow_up else {}
+        results = read([host for host in hosts if (guard, host) not in known])
+        self.host_reads.update({(guard, host): result for host, result in results.items()})
+        return {host: known[guard, host] for host in hosts if (guard, host) in known} | {**results}
 
     @property
     def impact(self) -> OperationImpact:

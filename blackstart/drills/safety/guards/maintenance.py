@@ -36,7 +36,8 @@ class NoMaintenanceRunningGuard:
             for name, guest in site.inventory.guests.items()
             if guest.ssh and guest.running and name in request.expected_down | offline
         ]
-        hosts = site.circumstances.running_maintenance((*_nodes_to_inspect(request), *inside))
+        inspected = (*_nodes_to_inspect(request), *inside)
+        hosts = request.read_hosts(self.name, site.circumstances.running_maintenance, inspected)
         problems = work_problems(BlastRadius(request.impact), tasks, hosts)
         if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
             return (
@@ -78,7 +79,8 @@ class StorageHealthyGuard:
         stores = site.cluster.stores()
         if stores.value is None:
             return unreadable_refusal("the state of the storages", stores)
-        hosts = site.circumstances.storage_health(_nodes_to_inspect(request))
+        nodes = _nodes_to_inspect(request)
+        hosts = request.read_hosts(self.name, site.circumstances.storage_health, nodes)
         if damage := [problem.text for problem in storage_problems(stores.value, hosts)]:
             return f"storage is degraded: {'; '.join(damage)}; repair that first"
         if refusal := refuse_unless_intact(request, self.name):

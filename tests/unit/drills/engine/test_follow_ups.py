@@ -1,4 +1,4 @@
-"""A follow-up fault waits for answers that were given after the first fault."""
+"""A follow-up fault shares the guards' reads, and waits for answers after the first fault."""
 
 import asyncio
 from dataclasses import replace
@@ -12,6 +12,7 @@ from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import shared_site
+from tests.support.drills.guard_inputs import request_for
 from tests.support.drills.scripted_probe import Scripted
 from tests.support.sites.simulated import site_of
 
@@ -39,3 +40,19 @@ def test_required_service_must_answer_after_the_fault(monkeypatch, is_back, unre
         assert waiter.format_unrecovered(["guest/box"]) == unrecovered
     finally:
         probes.stop()
+
+
+def test_guards_of_a_follow_up_fault_read_only_new_hosts(tmp_path):
+    reads = []
+
+    def read(hosts):
+        reads.append(list(hosts))
+        return {host: f"{host}, read {len(reads)}" for host in hosts}
+
+    first = request_for(tmp_path)
+    first.read_hosts("busy", read, ["a1", "dns1"])
+    follow_up = first.for_follow_up(first.plan)
+    results = follow_up.read_hosts("busy", read, ["a1", "box"])
+    follow_up.read_hosts("storage", read, ["a1"])
+    assert results == {"a1": "a1, read 1", "box": "box, read 2"}
+    assert reads == [["a1", "dns1"], ["box"], ["a1"]]
