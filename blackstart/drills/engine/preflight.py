@@ -37,6 +37,7 @@ from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.errors import BlackstartError, DriverError, Refusal
@@ -218,6 +219,8 @@ class DrillPreflight(DrillComponent):
         drill = self.drill
         title = ", ".join(f"{fault.name} {fault.target}" for fault in drill.faults)
         with self.log.phase("guard", title):
+            if self.site.kind is SiteKind.REAL:
+                refuse_on_shared_kernel(drill.faults)
             drill.lease.acquire()
             for message in close_drills_without_journal(self.site, drill.options.leases):
                 self.log.notice(message)

@@ -25,6 +25,7 @@ USUAL_S = 3.5
 USUAL_STARTS_S = 0.15
 """The CPU seconds for 50 program starts, up to which a container needs no longer timeouts."""
 LIMIT_S = 60.0
+NOTICEABLE = 1.5
 SPIN_S = 0.5
 LEAST_CPU_SHARE = 0.625
 
@@ -49,7 +50,8 @@ def container_slowness() -> float:
         return pace.parse_slowness(os.environ[VARIABLE])
     before = kvm.children_cpu_seconds()
     subprocess.run(["sh", "-c", "env true;" * 25], stdin=subprocess.DEVNULL, check=True)
-    return max((kvm.children_cpu_seconds() - before) / USUAL_STARTS_S, measure_contention())
+    factor = max((kvm.children_cpu_seconds() - before) / USUAL_STARTS_S, measure_contention())
+    return factor if factor >= NOTICEABLE else 1.0
 
 
 def _emulated_boot_seconds(image: RackImage, cache: Path) -> float:
@@ -88,6 +90,6 @@ def has_cpus_for(topology: RackTopology) -> bool:
 
 def slowness_notice(factor: float) -> str:
     """Return a notice about a slow computer, or an empty string if its speed is about normal."""
-    if factor < 1.5:
+    if factor < NOTICEABLE:
         return ""
     return f"This computer is about {factor:.1f} times slower than usual: each step gets more time"

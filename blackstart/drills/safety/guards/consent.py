@@ -39,7 +39,6 @@ from blackstart.model.site.consent_hint import consent_hint
 from blackstart.model.site.consents import required_values
 from blackstart.model.values.durations import format_duration
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.location import hosts_share_this_kernel
 
 TOLERATED_S = 86_400.0
 """Seconds by which a journal may be newer than the clock; consents only have whole days."""
@@ -106,8 +105,8 @@ class TargetConsentGuard:
         """Refuse if a target has no valid consent to this fault, or the plan exceeds its limits."""
         plan = request.plan
         now = request.site.clock.wall()
-        if error := _refuse_on_shared_kernel(request) or clock_is_behind(request.terms.drills, now):
-            return error
+        if behind := clock_is_behind(request.terms.drills, now):
+            return behind
         today = datetime.fromtimestamp(now, UTC).date()
         targets = plan.consent_required_from or (plan.target,)
         for target in targets:
@@ -126,20 +125,6 @@ class TargetConsentGuard:
         if (missing := refuse_services(request.site, plan)) is None:
             return None
         return missing.problem + (_hint(request, plan.target, today) if missing.names else "")
-
-
-def _refuse_on_shared_kernel(request: SafetyGuardContext) -> str | None:
-    """Refuse a fault that would affect this computer, whatever the inventory says."""
-    plan = request.plan
-    if request.site.simulated or kind_of(plan.fault).may_share_kernel:
-        return None
-    if not hosts_share_this_kernel():
-        return None
-    return (
-        f"{plan.target} shares this computer's kernel, so no consent allows {plan.fault}; only "
-        "reboots, service faults and lease renewals run on the quick demo's container. "
-        "The other topologies of the rack have virtual machines"
-    )
 
 
 def _refuse_target(request: SafetyGuardContext, host: str, today: date) -> str | None:

@@ -1,13 +1,12 @@
 """No consent allows a fault that would reach the user's kernel through the rack's container."""
 
-from dataclasses import replace
-
 import pytest
 
-from blackstart.drills.faults.reboot import reboot
+from blackstart import fill_memory, power_cut, reboot, renew_lease, restart_service
+from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
+from blackstart.errors import Refusal
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.runtime import location
-from tests.support.drills.guard_inputs import answer, planned, request_for
 
 ALLOWED = {"reboot", "guest-reboot", "lease-renewal"}
 ALLOWED |= {"service-restart", "service-stop", "service-kill"}
@@ -19,29 +18,21 @@ def marker(tmp_path, monkeypatch):
     return location.SHARED_KERNEL_NETWORK
 
 
-def on_real_site(request):
-    return replace(request, site=replace(request.site, simulated=False))
-
-
 def test_only_reboots_service_faults_and_renewals_may_share_the_kernel():
     assert {name for name in (*SHIPPED, "custom") if kind_of(name).may_share_kernel} == ALLOWED
 
 
-@pytest.mark.parametrize("fault", ["power-cut", "memory", "clock-step", "hard-reset", "custom"])
-def test_other_faults_are_refused_in_the_containers_network(tmp_path, marker, fault):
+def test_only_the_other_faults_are_refused_in_the_containers_network(marker):
     marker.symlink_to("/proc/self/ns/net")
-    request = on_real_site(planned(request_for(tmp_path / "drills"), fault=fault))
-    result = answer("consent", request)
-    assert result.blocks_drill
-    assert f"a1 shares this computer's kernel, so no consent allows {fault}" in result.refusal
+    allowed = [reboot("a1"), restart_service("box", "nginx"), renew_lease("box")]
+    with pytest.raises(Refusal) as refusal:
+        refuse_on_shared_kernel([*allowed, fill_memory("a1", share=0.5), power_cut("a2")])
+    memory, power = refusal.value.reasons
+    assert memory.startswith("a1 shares this computer's kernel")
+    assert power.endswith("power-cut needs a rack of virtual machines")
 
 
-def test_reboot_is_allowed_in_the_containers_network(tmp_path, marker):
-    marker.symlink_to("/proc/self/ns/net")
-    request = on_real_site(request_for(tmp_path / "drills", fault=reboot("a1")))
-    assert answer("consent", request).refusal is None
-
-
-def test_sites_outside_the_containers_network_are_unaffected(tmp_path, marker):
+def test_hosts_in_another_network_do_not_share_the_kernel(marker, tmp_path):
+    assert not location.hosts_share_this_kernel()
     marker.symlink_to(tmp_path)
-    assert answer("consent", on_real_site(request_for(tmp_path / "drills"))).refusal is None
+    assert not location.hosts_share_this_kernel()
