@@ -101,6 +101,7 @@ def test_dhcp_comes_from_the_one_rack_and_from_a_range_that_no_guest_is_in(site:
     assert not any(str(guest.address) in configured.ranges[0] for guest in PVE.guests)
 
 
+@pytest.mark.extended
 def test_services_are_those_of_the_units(site: StandIn) -> None:
     def services() -> dict[str, tuple[str, str]]:
         (rack,) = observe(site).racks.value or ()

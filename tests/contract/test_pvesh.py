@@ -136,6 +136,7 @@ def test_concurrent_reads_share_a_round_trip(pvesh, runner, monkeypatch):
     assert [found[number]["name"] for number in range(2, 22)] == ["web", "wiki"] * 10
 
 
+@pytest.mark.extended
 def test_the_facts_of_all_guests_take_two_round_trips(pvesh, runner, monkeypatch):
     monkeypatch.setattr(client, "COLLECT_S", 1.0)
     monkeypatch.setattr(client, "RECENT_S", 30.0)
@@ -214,6 +215,7 @@ def test_arguments_stay_text(runner, tmp_path):
     assert (tmp_path / "given").read_text("utf-8") == volume
 
 
+@pytest.mark.extended
 def test_a_command_that_hangs_costs_only_its_own_answer(runner, tmp_path, monkeypatch):
     monkeypatch.setattr(client, "READ_S", 3.0)
     install(tmp_path, "#!/bin/sh\n[ $2 = /version ] || sleep 600; echo 1\n")
@@ -223,6 +225,7 @@ def test_a_command_that_hangs_costs_only_its_own_answer(runner, tmp_path, monkey
     assert (type(found["storage"]), found["version"]) == (TimedOut, 1)
 
 
+@pytest.mark.extended
 def test_the_modules_of_the_api_are_loaded_once_for_a_batch(runner, tmp_path, monkeypatch):
     monkeypatch.setattr(client, "COLLECT_S", 1.0)
     (tmp_path / "PVE/CLI").mkdir(parents=True)

@@ -22,6 +22,8 @@ from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 CONSENT = {"until": "2099-12-31"}
 BMC = {"url": "https://10.0.0.41", "system": "1", "user": "ops", "password": "env:BMC"}
 COMMAND = {"reboot_command": {"run": "ssh router reboot"}, "may_break": {"reboot": CONSENT}}
@@ -207,7 +209,6 @@ def test_outage_confirms_the_reboot_if_kubernetes_stays_down(tmp_path):
     assert proof(harness).endswith("its Kubernetes Node has reported no new boot ID")
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     "control",
     [

@@ -36,6 +36,8 @@ from tests.support.hosts.server_host import ServerHost, ServerRunner
 from tests.support.hosts.stock_host import Host, Runner
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 VALID, EXPIRED = "2099-12-31", "2001-01-01"
 NOWHERE = Path("/nonexistent")
 CONTAINER = "wiki"
@@ -447,7 +449,6 @@ WITH_UNITS = [
 ]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("function", WITH_UNITS)
 @settings(max_examples=25, derandomize=True)
 @given(data=st.data())
@@ -455,7 +456,6 @@ def test_consent_decides_about_a_service(function: str, data: st.DataObject) -> 
     check_consents(data, function)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("function", [name for name in CASES_BY_FUNCTION if name not in WITH_UNITS])
 @settings(max_examples=6, derandomize=True)
 @given(data=st.data())

@@ -26,6 +26,8 @@ from tests.support.drills.maas_scenarios import reasons, site
 from tests.support.sites.dhcp_offers import offer
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 RESTART = restart_service("dns2", "isc-dhcp-server.service")
 CONSENT = {"until": "2099-12-31"}
 

@@ -30,6 +30,8 @@ from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.sites.simulated import site_of, twins_of
 
+pytestmark = pytest.mark.extended
+
 SITE = shared_site()
 TODAY = datetime.fromtimestamp(EPOCH, UTC).date()
 READERS: Mapping[str, Callable[[Path], object]] = {
@@ -79,7 +81,6 @@ def put(drills: tuple[Path, ...], into: Path, prefix: str) -> None:
         write_files(into / f"{prefix}{number}", pictures=False)
 
 
-@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("reader", READERS)
 @pytest.mark.parametrize("kind", [SiteKind.TWIN, SiteKind.SIMULATED])
 def test_drills_on_vm_clones_or_in_simulation_are_not_counted_as_real_drills(

@@ -40,6 +40,8 @@ from tests.support.drills.harness import Harness
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 SITE = small_site()
 NOW = datetime.fromtimestamp(EPOCH, UTC)
 REBOOT = ForecastOperation(fault="reboot", target="a1", nodes_down=("a1",))

@@ -16,6 +16,8 @@ from tests.support.drills.fault_families import CASES, fault_of
 from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import drill_leftovers
 
+pytestmark = pytest.mark.extended
+
 
 @cache
 def incus_site() -> Inventory:
@@ -36,7 +38,6 @@ def test_drills_pass_on_a_healthy_incus_site(tmp_path: Path, family: str) -> Non
     assert drill_leftovers(world) == ()
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_an_incus_instance_stays_off(tmp_path: Path, family: str) -> None:
     world = SimulatedSiteState(incus_site(), SimulatedFailures(never_returns=frozenset({"box"})))

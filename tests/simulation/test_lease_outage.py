@@ -22,6 +22,8 @@ from tests.support.drills.fault_families import CASES
 from tests.support.drills.harness import Harness
 from tests.support.drills.maas_scenarios import MAAS_OUTAGE, SCENARIOS, reasons, site
 
+pytestmark = pytest.mark.extended
+
 DHCP_OUTAGE = "test_dhcp_away_for_longer_than_a_lease"
 
 
@@ -106,7 +108,6 @@ def test_outage_of_all_of_maas_outlasts_a_lease(tmp_path: Path) -> None:
     assert plan(tmp_path, with_max_duration(900), MAAS_OUTAGE, "dns1").strength.duration_s == 150
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("limit", ["", ", max_duration: 15m"], ids=["plain", "limited"])
 def test_outage_of_all_of_maas_needs_a_max_duration(tmp_path: Path, limit: str) -> None:
     consent = "service-stop: {until: 2099-12-31"

@@ -21,6 +21,8 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import drill_leftovers
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 FAMILIES = ("reboot", "power-cut", "cold-start", "guest-stop", "guest-wipe", "guest-reboot")
 
 
@@ -32,7 +34,6 @@ def libvirt_site() -> Inventory:
     return parse(text.replace("api: proxmox", "api: libvirt"), "libvirt.yaml")
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("family", [*FAMILIES, "memory"])
 def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family: str) -> None:
     verdicts = {}
@@ -45,7 +46,6 @@ def test_drill_verdicts_on_libvirt_match_those_on_proxmox(tmp_path: Path, family
     assert verdicts["kvm"] == verdicts["pve"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("family", ["reboot", "guest-reboot"])
 def test_drill_fails_when_a_libvirt_guest_stays_off(tmp_path: Path, family: str) -> None:
     world = SimulatedSiteState(libvirt_site(), SimulatedFailures(never_returns=frozenset({"box"})))

@@ -19,6 +19,8 @@ from tests.support.sites.maas_site import WELL, rack
 
 from .cases import tell
 
+pytestmark = pytest.mark.extended
+
 REASONS = {
     "wrong key": "401 the key's secret (its third part) is wrong",
     "expired clock": "401 the clocks differ: this machine's is 4000 s behind MAAS', "
@@ -43,7 +45,6 @@ def told(tmp_path: Path, reason: str, begins: float, ends: float, verdict: str) 
     return tell(folder, root)
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 def test_drill_fails_and_reverts_its_fault_when_maas_stops_responding(
     reason: str, tmp_path: Path
@@ -81,7 +82,6 @@ def test_drill_passes_when_maas_recovers_in_time(tmp_path: Path) -> None:
     assert "nothing-else-changed x1" in story
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("reason", REASONS.values(), ids=REASONS)
 @pytest.mark.parametrize("begins", [6.2, MID_DRILL], ids=["at the import", "while it imports"])
 def test_image_import_fault_is_reverted_even_when_maas_stops_answering(

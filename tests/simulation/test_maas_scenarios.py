@@ -21,6 +21,8 @@ from tests.support.drills.maas_scenarios import (
 )
 from tests.support.drills.world_state import differences_from_initial_state
 
+pytestmark = pytest.mark.extended
+
 TARGETS = {
     "test_maas_restart": "dns1",
     "test_maas_guest_reboot": "dns1",
@@ -45,7 +47,6 @@ def test_every_maas_scenario_has_a_test_case() -> None:
     assert SCENARIOS.keys() == {*TARGETS, *(case[0] for case in ILL), MAAS_OUTAGE}
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(("name", "target"), TARGETS.items(), ids=TARGETS)
 def test_maas_scenario_passes_on_a_healthy_site(tmp_path: Path, name: str, target: str) -> None:
     harness = run(tmp_path, name, target)
@@ -57,7 +58,6 @@ def test_maas_scenario_passes_on_a_healthy_site(tmp_path: Path, name: str, targe
 RESTARTS = [name for name in TARGETS if name.endswith(("_restart", "_guest_reboot"))]
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("name", RESTARTS)
 def test_maas_restart_scenarios_renew_the_dhcp_lease_of_every_guest_that_opted_in(
     tmp_path: Path, name: str
@@ -116,7 +116,6 @@ ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
 )
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("ill", ILL, ids=lambda ill: f"{ill[0]}-{ill[1]}-{ill[3]}")
 def test_maas_scenarios_do_not_pass_on_a_broken_simulated_site_and_give_the_reason(
     tmp_path: Path, ill: tuple[str, str, dict[str, Any], str, str]

@@ -6,6 +6,8 @@ from dataclasses import replace
 from types import SimpleNamespace
 from xml.etree.ElementTree import fromstring
 
+import pytest
+
 from blackstart import fill_memory
 from blackstart.drills.engine.measurements.memory import PERIOD_S, MemorySampler
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
@@ -19,6 +21,8 @@ from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.terminal import lines
 from tests.support.drills.service_drills import drill, run_to_end
 from tests.support.hosts.scripted_runner import scripted
+
+pytestmark = pytest.mark.extended
 
 PLAN = FaultPlan("memory", "a1", FaultReversibility.REVERSIBLE, (), ())
 

@@ -13,6 +13,8 @@ from blackstart.reports.history.record import read_stored_drill
 from blackstart.verify.automation.message import compose_drill_message
 from tests.support.drills.service_drills import drill, run_to_end
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def recorded(tmp_path):

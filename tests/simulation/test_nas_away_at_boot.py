@@ -15,6 +15,8 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 SCENARIO = runpy.run_path(str(ROOT / "scenarios/test_nas_outage.py"))[
     "test_nas_is_away_while_a_client_boots"
 ]

@@ -19,8 +19,9 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.sites.nas_guest import nas_guest_site, run_drill
 
+pytestmark = pytest.mark.extended
 
-@pytest.mark.extended(keep=1)
+
 @pytest.mark.parametrize(
     "fault",
     [

@@ -32,6 +32,8 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.extended
+
 BOTH = {"protocols": ["nfs", "smb"], "max_duration": "10m"}
 
 

@@ -20,6 +20,8 @@ from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.sites.nas_guest import consents, guest, load, nas_guest_document, run_drill
 from tests.support.sites.simulated import site_of
 
+pytestmark = pytest.mark.extended
+
 
 def site(**nas_keys):
     """Return a site whose NAS is used by the guest ``app``, which has no login."""

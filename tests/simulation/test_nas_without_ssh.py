@@ -17,6 +17,8 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.sites.nas_without_ssh import site
 
+pytestmark = pytest.mark.extended
+
 
 @cache
 def closed_site() -> Inventory:

@@ -18,6 +18,8 @@ from tests.support.drills.harness import Harness
 from tests.support.drills.service_drills import FILE, run_to_end, run_to_open_fault
 from tests.support.drills.world_state import differences_from_initial_state
 
+pytestmark = pytest.mark.extended
+
 SERVICE = ServiceTarget("box", "named.service", "unit")
 STAYS_DOWN = frozenset({SERVICE.name})
 

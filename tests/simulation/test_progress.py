@@ -20,6 +20,8 @@ from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness, Watcher
 
+pytestmark = pytest.mark.extended
+
 
 def test_restore_test_progress_names_the_restored_guest_and_the_service_it_waits_for(
     tmp_path: Path,

@@ -24,6 +24,8 @@ from tests.support.drills.guest_copies import CUT_OFF, LiesOfCopies
 from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state, drill_leftovers
 
+pytestmark = pytest.mark.extended
+
 LOST = runpy.run_path(str(SCENARIOS / "test_node_lost.py"))
 
 
@@ -94,7 +96,6 @@ def test_restore_test_for_a_lost_host_reports_how_much_recent_data_would_be_lost
     )
 
 
-@pytest.mark.extended
 def test_restore_test_fails_when_the_service_of_a_restored_guest_does_not_listen(
     tmp_path: Path,
 ) -> None:
@@ -104,7 +105,6 @@ def test_restore_test_fails_when_the_service_of_a_restored_guest_does_not_listen
     assert said["box"].startswith("pass")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("other", ["pass", "fail"])
 def test_restore_test_fails_when_a_restored_guest_stops_soon_after_serving(
     tmp_path: Path, other: str
@@ -184,7 +184,6 @@ def test_failing_restored_guest_is_unproven_when_its_dependency_was_not_restored
     assert at["fault.held"] - at["fault.active"] < 120, "the whole boot budget is of no use to it"
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("step", ["restore-copy", "start-copy"])
 def test_restore_test_is_unproven_when_the_restore_or_start_command_had_no_effect(
     tmp_path: Path, step: str

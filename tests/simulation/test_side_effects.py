@@ -20,6 +20,8 @@ from tests.support.drills.harness import Harness
 from tests.support.hosts.fake_docker import EngineHost
 from tests.support.hosts.stock_host import Host
 
+pytestmark = pytest.mark.extended
+
 
 @dataclass(frozen=True)
 class EngineStop(ServiceFault):
@@ -75,7 +77,6 @@ def harness(tmp_path, engine):
     return replace(simulated, given=replace(simulated.site, runner=Runner()))
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("fault", [EngineStop, EngineRestart])
 @pytest.mark.parametrize(("others", "verdict"), [([], "pass"), (["web"], "fail")])
 def test_verdict_is_decided_before_the_undo(harness, engine, fault, others, verdict):
@@ -92,7 +93,6 @@ def test_nothing_is_injected_or_started_if_a_container_stopped_after_the_plan(ha
     assert (engine.starts, harness.open()) == ([], ())
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("is_restarting", "verdict"), [(False, "fail"), (True, "pass")])
 def test_target_that_needs_a_second_start_fails_unless_systemd_would_retry(
     harness, engine, is_restarting, verdict

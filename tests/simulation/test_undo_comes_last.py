@@ -15,6 +15,8 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import FAMILIES, fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness
 
+pytestmark = pytest.mark.extended
+
 END_OF_EVENT = {
     "nas-stop": {"start-unit"},
     "nas-block": {"drop-nft-table"},
@@ -56,7 +58,6 @@ def test_every_shipped_fault_is_audited():
     assert names <= {fault_of(family).name for family in DISRUPTIVE}
 
 
-@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("family", DISRUPTIVE)
 def test_only_the_end_of_the_event_precedes_the_judgement(tmp_path, family):
     harness = Harness(tmp_path, SimulatedSiteState(site_for(family)))

@@ -30,6 +30,8 @@ from tests.support.copies.upgrade_scenario import (
     tried,
 )
 
+pytestmark = pytest.mark.extended
+
 __all__ = ["tried"]  # fixtures
 
 
@@ -205,7 +207,6 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
 }
 
 
-@pytest.mark.extended(keep=2)
 @pytest.mark.parametrize("case", CASES)
 def test_upgrade_rehearsal_reports_the_specific_cause_when_an_upgrade_does_not_pass(
     tried: Any, case: str
@@ -260,7 +261,6 @@ def test_upgrade_rehearsal_restores_nothing_when_a_download_fails(
     assert not list(tmp_path.rglob("journal.jsonl"))
 
 
-@pytest.mark.extended
 def test_slow_upgrade_commands_do_not_make_the_deadman_fire(tried: Any, monkeypatch: Any) -> None:
     """Each takes most of a step's time, and one look has several."""
     box, run = Told(), Told.run

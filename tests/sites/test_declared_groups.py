@@ -9,6 +9,8 @@ import pytest
 from blackstart.model.values.observed import Observed
 from tests.support.checks.check_runner import CHECKS
 
+pytestmark = pytest.mark.extended
+
 GUESTS = {
     "web": {"guest": "web", "address": "192.0.2.31"},
     "pihole": {"guest": "pihole", "address": "192.0.2.32"},
@@ -53,7 +55,6 @@ def test_reboot_is_blocked_while_the_other_dns_server_is_down(judge_clusters, an
     assert (blocker.fix, blocker.items) == ("repair pihole first", ("group/dns",))
 
 
-@pytest.mark.extended
 def test_dns_server_that_was_not_queried_is_a_gap(before_reboot):
     decision = before_reboot(site="two-nodes", inventory=DNS, facts=answers(web=RESOLVES))
     (gap,) = about_clusters((*decision.warnings, *decision.unread))
@@ -81,7 +82,6 @@ def test_member_on_a_node_counts(judge_clusters):
     assert about_clusters(decision.blockers)
 
 
-@pytest.mark.extended
 def test_guests_on_one_host_get_a_single_warning(before_reboot):
     decision = before_reboot(site="proxmox-9-zfs", inventory=DNS)
     assert decision.word == "go"

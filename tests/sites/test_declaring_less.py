@@ -39,6 +39,8 @@ from tests.support.sites.editable_site import (
     verify,
 )
 
+pytestmark = pytest.mark.extended
+
 
 def no_autostart(lab, guest):
     lab.change(guest, "config", onboot=0)
@@ -149,7 +151,6 @@ def draw(lab_of, seed, fault):
     return lab, guest, node, omissions(lab, guest, rng)
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize(
     "fault", [healthy, no_autostart, locked, lost_disk, did_not_start, unmounted]
@@ -163,7 +164,6 @@ def test_verify_decides_the_same_with_less_declared(lab_of, pytester, fault, see
     assert {it.key for it in partial.blockers} == {it.key for it in whole.blockers}
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("fault", [locked, stopped, hung, unmounted])
 def test_a_refused_drill_stays_refused(lab_of, fault, seed):
@@ -173,7 +173,6 @@ def test_a_refused_drill_stays_refused(lab_of, fault, seed):
     assert drill(less, node)[0] == "refused", less
 
 
-@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("fault", [healthy, stopped, hung, no_autostart, unmounted])
 @pytest.mark.parametrize("declared", ["all", "less"])
@@ -226,7 +225,6 @@ def test_one_named_node_shows_its_whole_cluster(lab_of, pytester, tmp_path):
     assert verify(pytester, yaml.safe_load(named.text), "pve1").word == "go"
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize("option", ["--before", "--after"])
 @pytest.mark.parametrize("host", ["192.0.2.11", "198.51.100.7", "first.example"])
 def test_reboot_without_a_node_means_the_named_member_of_a_cluster(

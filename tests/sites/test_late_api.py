@@ -21,6 +21,8 @@ from tests.support.common import inline_pytest
 from tests.support.sites import site_loader
 from tests.support.sites.editable_site import Lab
 
+pytestmark = pytest.mark.extended
+
 HOST_WAIT_S = 60.0
 
 

@@ -17,6 +17,8 @@ from blackstart.predict.forecast.model import ForecastOperation
 from blackstart.predict.graph.builder import boot_inputs
 from tests.support.sites.editable_site import ASKED_GUARDS, Lab, inventory_of, verify
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def lab(tmp_path, monkeypatch):

@@ -7,6 +7,8 @@ import pytest
 from tests.support.sites import editable_site
 from tests.support.sites.editable_site import Lab, verify
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("options", "blockers"), [(",nofail", set()), ("", {"boot_does_not_wait_for_itself"})]

@@ -13,6 +13,8 @@ from tests.support.checks.check_runner import CHECKS
 from tests.support.sites.precondition_cases import UPS, backup, never_down, on, task
 from tests.support.sites.site_loader import site_answer
 
+pytestmark = pytest.mark.extended
+
 WEB, PIHOLE = "nodes/pve1/qemu/100/config", "nodes/pve2/lxc/101/config"
 SCRUB = "  pool: tank\n  scan: scrub in progress since Sun Nov  8 00:24:01 2026"
 RESHAPE = (
@@ -156,7 +158,6 @@ CASES = {
 }
 
 
-@pytest.mark.extended(keep=3)
 @pytest.mark.parametrize("case", CASES)
 def test_preconditions(decide, case):
     changes, expected = CASES[case]
@@ -179,7 +180,6 @@ def test_degraded_never_down_group_blocks_once(decide):
     assert blocker.fix == "repair pihole first"
 
 
-@pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("status", "expected"),
     [("OL", {}), ("OL DISCHRG", {}), ("OB", blocks("pve1/big")), ("", unproven("pve1/big"))],

@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.sites.site_loader import NOW, site_answer
 
+pytestmark = pytest.mark.extended
+
 DAY_S = 86_400
 CONTAINER = site_answer("nodes/pve2/lxc/101/config")
 
@@ -42,7 +44,6 @@ def test_a_node_of_a_healthy_cluster_may_reboot(before_reboot):
     assert before_reboot(api=policy("migrate") | with_container()).word == "go"
 
 
-@pytest.mark.extended
 def test_another_offline_node_blocks_the_reboot_and_is_reported_once(before_reboot):
     decision = before_reboot(**offline("pve3"))
     (blocker,) = decision.blockers
@@ -54,19 +55,16 @@ def test_another_offline_node_blocks_the_reboot_and_is_reported_once(before_rebo
     ] == []
 
 
-@pytest.mark.extended
 def test_the_offline_node_is_blocked_only_by_its_own_check(before_reboot):
     assert [*blockers(before_reboot(**offline("pve1")))] == ["node_is_online"]
 
 
-@pytest.mark.extended
 def test_two_nodes_without_a_qdevice_and_without_ha_get_one_warning(before_reboot):
     decision = before_reboot(site="two-nodes")
     assert decision.word == "go"
     assert [it.check for it in decision.warnings] == ["quorum_outlives_the_loss_of_a_node"]
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("name", "expected"), [("freeze", []), ("failover", ["vm:100"])])
 def test_a_reboot_that_would_start_a_replica_is_no_go(before_reboot, name, expected):
     pool = {"type": "zfspool", "pool": "tank", "shared": 0}
@@ -82,7 +80,6 @@ def test_a_reboot_that_would_start_a_replica_is_no_go(before_reboot, name, expec
     assert all(blocker.fix.endswith("ha-manager migrate vm:100 pve2") for blocker in found)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("config", "reason"),
     [
@@ -95,7 +92,6 @@ def test_an_undeclared_guest_that_cannot_migrate_blocks_the_reboot(before_reboot
     assert reason in blockers(decision)["managed_guests_can_migrate"].problem
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "mount"), [("migrate", "/srv,mp=/srv,shared=1"), ("conditional", "/srv,mp=/srv")]
 )
@@ -103,7 +99,6 @@ def test_a_bind_mount_is_harmless_if_it_is_shared_or_nothing_migrates(before_reb
     assert before_reboot(api=policy(name) | with_container(mp0=mount)).word == "go"
 
 
-@pytest.mark.extended
 def test_storage_that_one_other_node_lacks_is_a_warning(before_reboot):
     others = [it for it in site_answer("nodes/*/storage") if it["storage"] != "ceph-vm"]
     decision = before_reboot(api=policy("migrate") | {"nodes/pve3/storage": others})

@@ -14,6 +14,8 @@ from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest
 from tests.support.sites import site_loader
 
+pytestmark = pytest.mark.extended
+
 FILES = ("test_last_boot.py", "test_guest_boot.py", "test_addresses.py", "test_backups.py")
 SKIPS_ONE = """
 import pytest

@@ -65,7 +65,7 @@ def test_scenario_file_that_the_drill_command_runs_by_default_exists() -> None:
     assert (ROOT / MAIN_JOB).is_file()
 
 
-@pytest.mark.extended(keep=1)
+@pytest.mark.extended
 @pytest.mark.usefixtures("hangup")
 @pytest.mark.parametrize("number", ENDS, ids=lambda number: number.name)
 def test_drill_command_forwards_a_signal_to_its_child_and_waits_for_the_fault_revert(

@@ -299,6 +299,7 @@ def test_explain_command_prints_details_of_a_numbered_result_and_rejects_an_unkn
     assert codes == [0, 2]
 
 
+@pytest.mark.extended
 def test_verify_is_unproven_when_a_check_crashes(home: Home) -> None:
     home.site()
     home.path.joinpath("checks/test_own.py").write_text(

@@ -106,6 +106,7 @@ async def test_a_question_that_was_dropped_is_asked_again(monkeypatch: pytest.Mo
     assert len({asked.xid for asked in server.asked}) == 1
 
 
+@pytest.mark.extended
 async def test_a_failover_partner_answers_who_has_asked_for_long() -> None:
     """As MAAS sets dhcpd up: ``load balance max seconds 3``, and a ping before the offer."""
 

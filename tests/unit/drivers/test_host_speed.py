@@ -90,6 +90,7 @@ def test_one_line_names_only_the_slow_hosts():
     )
 
 
+@pytest.mark.extended
 def test_same_command_succeeds_on_the_slow_host_and_times_out_on_the_fast_one():
     script = [sections.shell_section("read", 1, "timeout -k 1 1 sleep 2 && echo done")]
     reads = {host: partial(sections.run, LOCAL, host, script, timeout_s=1) for host in FACTORS}

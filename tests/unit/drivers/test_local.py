@@ -19,6 +19,7 @@ def test_a_command_gets_its_input_and_gives_all_that_it_says() -> None:
     assert (done.exit_code, done.stdout, done.stderr) == (3, "a\nb", "no\n")
 
 
+@pytest.mark.extended
 def test_a_command_that_hangs_ends_with_its_processes(tmp_path: Path) -> None:
     began = time.monotonic()
     with pytest.raises(TimedOut, match="nas: the command timed out after 1 s") as late:

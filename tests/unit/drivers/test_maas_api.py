@@ -137,6 +137,7 @@ def test_a_dropped_connection_is_unreachable_and_a_post_is_not_sent_again(
     assert len(node.asked) == 1
 
 
+@pytest.mark.extended
 def test_silence_is_bounded(
     authority: Authority, monkeypatch: pytest.MonkeyPatch, node: Server, api: MaasApiClient
 ) -> None:

@@ -116,6 +116,7 @@ def test_an_address_without_a_name_is_an_answer() -> None:
     assert (seen.value, seen.source[-8:]) == ((), "NXDOMAIN")
 
 
+@pytest.mark.extended
 def test_one_lost_datagram_is_no_verdict() -> None:
     lost = iter([True])
 

@@ -220,6 +220,7 @@ def test_a_post_whose_answer_was_lost_is_not_sent_again(
         api.close()
 
 
+@pytest.mark.extended
 def test_a_silent_endpoint_is_bounded(
     authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -234,6 +235,7 @@ def test_a_silent_endpoint_is_bounded(
         assert time.monotonic() - began < 60  # it is silent for ever
 
 
+@pytest.mark.extended
 def test_an_answer_that_trickles_for_ever_is_bounded(
     node: Server, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:

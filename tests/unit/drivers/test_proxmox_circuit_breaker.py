@@ -135,6 +135,7 @@ def soon_tired(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(proxmox_api._ProxmoxNodeClient, "send_request", asked)
 
 
+@pytest.mark.extended
 def test_one_node_that_hangs_leaves_the_facts_of_the_others(
     node: Server, authority: Authority, over: threading.Event, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -154,6 +154,7 @@ def test_real_site_of_the_previous_release_opens_whole():
     assert all(service in loss.problem for service in loss.details.services)
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(not REAL_CLUSTER.exists(), reason="no recorded files in ../shared/released")
 def test_site_of_the_release_without_clusters_opens_whole():
     copy_files(REAL_CLUSTER)

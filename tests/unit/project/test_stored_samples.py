@@ -31,6 +31,7 @@ def run(*arguments):
     return CliRunner().invoke(blackstart, arguments, catch_exceptions=False)
 
 
+@pytest.mark.extended
 def test_drills_keep_their_verdicts_and_the_pack_its_signature(sample):
     drills = sorted(sample.glob("reports/drills/*"))
     assert [read_directory(drill).unreadable for drill in drills] == [()] * 4

@@ -49,6 +49,7 @@ def read(rack: Inventory, folder: Path) -> DrillHistory:
     return history(rack, folder, TODAY)
 
 
+@pytest.mark.extended
 def test_history_flags_a_recovery_that_is_slower_than_the_usual_range(
     rack: Inventory, tmp_path: Path
 ) -> None:

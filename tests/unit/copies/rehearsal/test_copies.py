@@ -203,6 +203,7 @@ def test_restored_container_with_host_mounts_or_devices_is_not_started(
     assert "the copy" not in node.run(start.command()).stderr
 
 
+@pytest.mark.extended
 def test_slow_removal_of_a_restored_guest_is_neither_an_error_nor_confirmed_as_done(
     node: Node,
 ) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+import pytest
+
 from blackstart.drills.engine import steady_state
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.observe.probes.base import ProbeResult
@@ -31,6 +33,7 @@ def create_recording(files, *others):
     return steady_state.ProbeRecording(runner, SimpleNamespace(save=files.__setitem__))
 
 
+@pytest.mark.extended
 def test_pings_from_before_the_steady_state_are_discarded(monkeypatch):
     monkeypatch.setattr(steady_state, "STEADY_S", 0.1)
     recording = create_recording({})

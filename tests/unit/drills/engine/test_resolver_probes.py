@@ -61,6 +61,7 @@ async def start_probes(monkeypatch, server, *, twin=False):
     return probes
 
 
+@pytest.mark.extended
 async def test_outage_is_measured_and_added_to_the_recovery_of_the_node(monkeypatch):
     async with DnsServer(ZONE) as server:
         probes = await start_probes(monkeypatch, server)
@@ -76,6 +77,7 @@ async def test_outage_is_measured_and_added_to_the_recovery_of_the_node(monkeypa
     assert (host.services[0].service, [*probes.judge(None)]) == ("resolver pihole", [])
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("is_stopped", "failed"), [(True, ["pihole"]), (False, [])])
 async def test_silent_resolver_fails_but_one_without_its_upstream_does_not(
     monkeypatch, is_stopped, failed

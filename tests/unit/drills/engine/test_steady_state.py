@@ -8,6 +8,8 @@ from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from blackstart.drills.engine.steady_state import FIRST_REQUEST_S, RecoveryWaiter
 from blackstart.drills.invariants.recovering import measure_recovery
 from blackstart.drivers.time import SystemClock, wait_for
@@ -87,6 +89,7 @@ def test_recovery_wait_is_extended_when_an_in_flight_probe_request_fails():
     assert measure_recovery(series, began_at, result.confirmed_at, hold_s).upper_s is not None
 
 
+@pytest.mark.extended
 def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
     clock = SystemClock()
 
@@ -106,6 +109,7 @@ def test_recovery_is_not_confirmed_by_samples_from_before_the_revert():
     assert any(reverted_at <= sample.at <= result.confirmed_at for sample in series.samples)
 
 
+@pytest.mark.extended
 def test_broken_probe_is_not_awaited_after_the_revert():
     clock = SystemClock()
 

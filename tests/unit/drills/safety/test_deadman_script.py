@@ -257,6 +257,7 @@ def test_deadman_runs_the_undo_when_its_fired_marker_is_unwritable(host: Host) -
     assert host.undone
 
 
+@pytest.mark.extended
 def test_deadman_runs_the_undo_when_logger_hangs(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -269,6 +270,7 @@ def test_deadman_runs_the_undo_when_logger_hangs(
     assert host.left == []
 
 
+@pytest.mark.extended
 def test_deadman_times_out_a_hanging_undo_action(
     host: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:

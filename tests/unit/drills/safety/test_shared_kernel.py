@@ -26,7 +26,7 @@ def test_only_the_other_faults_are_refused_in_the_containers_network(marker):
     marker.symlink_to("/proc/self/ns/net")
     allowed = [reboot("a1"), restart_service("box", "nginx"), renew_lease("box")]
     with pytest.raises(Refusal) as refusal:
-        refuse_on_shared_kernel([*allowed, fill_memory("a1", share=0.5), power_cut("a2")])
+        refuse_on_shared_kernel([*allowed, fill_memory("a1", "50%"), power_cut("a2")])
     memory, power = refusal.value.reasons
     assert memory.startswith("a1 shares this computer's kernel")
     assert power.endswith("power-cut needs a rack of virtual machines")

@@ -183,6 +183,7 @@ def test_failed_automount_is_not_triggered_again_at_once(request_of, monkeypatch
     assert len(opened) == 1
 
 
+@pytest.mark.extended
 def test_blocked_write_is_killed_and_the_writer_continues(tmp_path, monkeypatch):
     monkeypatch.setattr(canary, "WRITE_TIMEOUT_S", 1.0)
     (tmp_path / NAME).mkdir()

@@ -102,6 +102,7 @@ def test_a_host_without_python_runs_its_tests_without_a_network(run_tests, reque
     assert gaps["caller"].startswith(SANDBOX_REASON)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("place", ["host", "container"])
 def test_a_hanging_test_does_not_use_up_the_time_of_the_next(run_tests, place, tmp_path):
     """The first test ends only once the second has run."""
@@ -112,7 +113,7 @@ def test_a_hanging_test_does_not_use_up_the_time_of_the_next(run_tests, place, t
     assert run_tests(place, daemons) == ({"slow": "unknown directive"}, {})
 
 
-@pytest.mark.extended(keep=1)
+@pytest.mark.extended
 @pytest.mark.parametrize("place", ["host", "container"])
 @pytest.mark.parametrize(
     ("limits", "reason"), [({"timeout_s": 1}, "timed out"), ({"budget_s": 0}, "ran out")]

@@ -65,6 +65,7 @@ def test_an_entry_has_the_path_to_which_its_link_leads(tmp_path: Path) -> None:
     assert (bound.spec, bound.path) == (f"{share.path}/b", f"{tmp_path}/b")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("stat", "verdict"),
     [("exec sleep 60", "fail"), ("echo 'stat: Permission denied' >&2; exit 1", "pass")],

@@ -69,6 +69,7 @@ overlay {tmp_path} overlay rw 0 0
     }
 
 
+@pytest.mark.extended
 def test_a_server_that_hangs_is_told_and_holds_nobody_up(tmp_path: Path) -> None:
     # A dead NFS server makes statfs hang: `stat` that sleeps stands for the kernel's wait.
     tool(tmp_path, "stat", "exec sleep 60")
@@ -90,6 +91,7 @@ def test_a_mount_is_read_and_not_only_looked_up(tmp_path: Path) -> None:
     assert not any(mount.answers for mount in facts.mounts.value)
 
 
+@pytest.mark.extended
 def test_a_tool_that_hangs_costs_its_bound_only(tmp_path: Path) -> None:
     tool(tmp_path, "ip", "exec sleep 60")
     facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
@@ -199,6 +201,7 @@ def test_the_script_is_plain_posix_shell(tmp_path: Path) -> None:
         assert (done.returncode, done.stderr) == (0, "")
 
 
+@pytest.mark.extended
 def test_a_mount_whose_files_cannot_be_opened_does_not_answer(tmp_path: Path) -> None:
     """As in the grace period of NFSv4: ``stat`` and ``ls`` answer, and to open a file waits."""
     for name in ("well", "waits"):

@@ -50,6 +50,7 @@ def test_lines_come_as_printed_with_and_without_a_newline_at_the_end() -> None:
     assert seen["none"] == ScriptSectionOutput()
 
 
+@pytest.mark.extended
 def test_a_hanging_section_costs_its_bound_and_not_the_rest() -> None:
     began = time.monotonic()
     seen = answers(

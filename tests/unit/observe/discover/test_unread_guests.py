@@ -55,6 +55,7 @@ def test_complete_guest_list_gives_no_warning(discover, tmp_path):
     assert "may be missing" not in result.stderr + result.stdout
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("patience", "error"), [(1, "no answer within 1 s"), (30, None)])
 def test_timeout_multiplier_lets_a_slow_discovery_command_finish(tmp_path, patience, error):
     section = shell_section("slow", 1, "sleep 1.5")

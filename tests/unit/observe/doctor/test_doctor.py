@@ -369,6 +369,7 @@ def test_everything_that_is_declared_is_asked() -> None:
     ]
 
 
+@pytest.mark.extended
 def test_who_hangs_is_away_and_keeps_nobody_waiting() -> None:
     class Hanging(NoPower):
         def state(self, host: str) -> Any:

@@ -38,6 +38,7 @@ async def test_dns_probe_fails_on_a_wrong_address_a_missing_name_or_servfail() -
         assert (await asking.probe_once()).detail == "app1.rack.test: SERVFAIL"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("complete", [True, False])
 async def test_dns_probe_uses_uncached_names_to_detect_a_forwarder_with_a_dead_upstream(
     monkeypatch: pytest.MonkeyPatch, complete: bool
@@ -73,6 +74,7 @@ async def test_dns_probe_fails_when_the_server_is_stopped() -> None:
     assert answer.detail.startswith("app1.rack.test:")
 
 
+@pytest.mark.extended
 async def test_dns_probe_sends_at_most_five_queries_per_second() -> None:
     async with DnsServer(ZONE) as server:
         runner = ProbeRunner([probe(server.port)], SystemClock(), rate_hz=20.0)

@@ -59,6 +59,7 @@ async def test_http_probe_reports_down_for_a_certificate_from_an_untrusted_ca(
     await wary.close()
 
 
+@pytest.mark.extended
 async def test_http_probe_fails_at_the_timeout_when_the_response_is_slow() -> None:
     async with HttpServer() as server:
         server.delay_s = 20.0

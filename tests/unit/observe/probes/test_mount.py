@@ -41,6 +41,7 @@ async def test_mount_probe_succeeds_when_stat_reports_nfs(tmp_path: Path) -> Non
     await asking.close()
 
 
+@pytest.mark.extended
 async def test_mount_probe_fails_during_the_grace_period_of_the_nfs_server(tmp_path: Path) -> None:
     """``stat`` answers, and whoever opens a file waits."""
     tool(tmp_path, "stat", "echo nfs")
@@ -58,6 +59,7 @@ async def test_mount_probe_fails_during_the_grace_period_of_the_nfs_server(tmp_p
     assert seen.state is MountState.HANGS
 
 
+@pytest.mark.extended
 async def test_mount_probe_fails_and_kills_stat_when_the_mount_hangs(tmp_path: Path) -> None:
     # A client waits for a dead server deaf to everything but SIGKILL, as does this `stat`.
     pid = tmp_path / "pid"
@@ -134,6 +136,7 @@ async def test_refused_ssh_session_raises_probe_broken() -> None:
     await asking.close()
 
 
+@pytest.mark.extended
 async def test_mount_probe_runs_one_command_at_a_time_and_times_out_queued_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -53,6 +53,7 @@ async def slow() -> ProbeResult:
     return ProbeResult(False, "slow")
 
 
+@pytest.mark.extended
 async def test_measured_outage_range_contains_the_real_downtime_of_a_tcp_server() -> None:
     server = TcpServer()
     await server.start()
