@@ -81,7 +81,7 @@ def first_drill(result: dict[str, Any]) -> Iterator[str]:
     runs = [result[name] for name in names]
     yield "`tox -e demo` runs four drills on emulated machines, or with `--quick` two on a"
     yield "container. It starts in a clean clone on a bare Debian, with no cache and no KVM (one"
-    yield "run each, back to back).\n"
+    yield "run each).\n"
     yield "| |" + "".join(f" {titles[name]} (`{result[name]['revision']}`) |" for name in names)
     yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
@@ -625,7 +625,7 @@ def suite_time(result: dict[str, Any]) -> Iterator[str]:
     if len(runs) == 2:
         ratio = runs[1]["total_s"] / runs[0]["total_s"]
         yield f"\nThe later revision takes {ratio:.2f} times as long."
-        yield goal("at most 0.85 times the baseline", ratio <= 0.85, f"{ratio:.2f}")
+        yield goal("at most 0.5 times the baseline", ratio <= 0.5, f"{ratio:.2f}")
 
 
 def after_reboot(result: dict[str, Any]) -> Iterator[str]:
