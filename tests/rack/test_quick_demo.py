@@ -43,9 +43,6 @@ def computer_is_unchanged():
     yield
     after = read_computer()
     rack("down")
-    # `ip netns` keeps its own mount point.
-    for state in (before, after):
-        state["mounts"] = [line for line in state["mounts"] if " /run/netns " not in line]
     assert {key: after.get(key) for key in before if after.get(key) != before[key]} == {}
 
 

@@ -9,12 +9,15 @@ import os
 from pathlib import Path
 
 from blackstart.practice.rack.command import run
+from blackstart.practice.rack.directories import RUNTIME
 from blackstart.practice.rack.record import ProcessIdentity
 from blackstart.practice.rack.topology import RackTopology
 from blackstart.runtime.location import SHARED_KERNEL_NETWORK
 
 NAMESPACE = "blackstart-rack"
 HANDLE = Path("/run/netns") / NAMESPACE
+MOUNT_MARKER = RUNTIME / "mounted-netns"
+"""Exists if ip(8) made the directory of ``HANDLE`` a mount point for the rack."""
 BRIDGE = "br0"
 TIMEOUT_S = 20.0
 PRIVILEGES = {
@@ -41,6 +44,8 @@ def create(topology: RackTopology) -> None:
 
     Raises ``RackError`` with the message of ip(8) on failure.
     """
+    if not _is_directory_mounted():
+        MOUNT_MARKER.touch()
     run(["ip", "netns", "add", NAMESPACE], timeout=TIMEOUT_S)
     if topology.is_container:
         SHARED_KERNEL_NETWORK.symlink_to(HANDLE)
@@ -91,3 +96,9 @@ def remove() -> None:
     """Remove the namespace with its bridge and taps, if it exists."""
     if exists():
         run(["ip", "netns", "delete", NAMESPACE], timeout=TIMEOUT_S)
+    if MOUNT_MARKER.exists() and _is_directory_mounted() and not any(HANDLE.parent.iterdir()):
+        run(["umount", "--lazy", HANDLE.parent], timeout=TIMEOUT_S)
+
+
+def _is_directory_mounted() -> bool:
+    return f" {HANDLE.parent} " in Path("/proc/self/mounts").read_text("utf-8", errors="replace")

@@ -30,7 +30,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> DrillSummary:
 
 
 def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
-    """Draw the charts, or write a file that says what must be installed to draw them."""
+    """Draw the charts, or write a file that says why they cannot be drawn."""
     try:
         from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra
         from blackstart.reports.drill import timeline  # noqa: PLC0415 - an extra
@@ -39,6 +39,11 @@ def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
         if remedy is None:
             raise
         (recorded.directory / NO_PICTURES).write_text(f"{remedy}\n", "utf-8")
+        return
+    except (ImportError, RuntimeError) as error:
+        # NumPy refuses to load on an old CPU model, such as a virtual machine's kvm64.
+        reason = f"matplotlib cannot be loaded on this computer: {' '.join(str(error).split())}"
+        (recorded.directory / NO_PICTURES).write_text(f"{reason}\n", "utf-8")
         return
     timeline.draw(recorded, summary)
     if not summary.twin:  # this chart compares recovery times with budgets

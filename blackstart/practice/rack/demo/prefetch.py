@@ -44,7 +44,7 @@ def main() -> None:
     with suppress(allure_program.ReportGenerationError, KeyboardInterrupt), signals_as_interrupts():
         end_with_parent()
         for module in MODULES:
-            with suppress(ImportError):  # matplotlib is optional
+            with suppress(ImportError, RuntimeError):  # matplotlib may be absent or unusable
                 import_module(module)
         if not allure_program.allure_cli_path(cache).exists():
             allure_program.ensure_allure_installed(allure_program.find_node(), cache)
