@@ -43,7 +43,7 @@ def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
     except (ImportError, RuntimeError) as error:
         # NumPy refuses to load on an old CPU model, such as a virtual machine's kvm64.
         reason = f"matplotlib cannot be loaded on this computer: {' '.join(str(error).split())}"
-        (recorded.directory / NO_PICTURES).write_text(f"{reason}\n", "utf-8")
+        write_private(recorded.directory / NO_PICTURES, f"{reason}\n")
         return
     timeline.draw(recorded, summary)
     if not summary.twin:  # this chart compares recovery times with budgets
