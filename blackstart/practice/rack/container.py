@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -148,7 +149,11 @@ class ContainerProcess:
 
     async def kill(self) -> None:
         """Kill every process of the container, and release its cgroups and loop devices."""
-        with contextlib.suppress(ProcessLookupError):
-            self.process.kill()
+        if self.alive:
+            # unshare ends after its child. If it were killed first, the child would be an orphan.
+            children = Path(f"/proc/{self.pid}/task/{self.pid}/children")
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                pids = children.read_text("utf-8").split() if children.exists() else []
+                os.kill(int(pids[0]) if pids else self.pid, signal.SIGKILL)
         await self.process.wait()
         await asyncio.to_thread(release)
