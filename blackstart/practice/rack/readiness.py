@@ -352,9 +352,9 @@ class _RackStartupTracker:
         Time spent waiting for a CPU is included (proc_pid_schedstat(5)), because other programs may
         be taking the machine's share.
         """
-        processes = record.recorded_machine_processes()
+        pids = [process.pid for process in record.recorded_machine_processes()]
         now = time.monotonic()
-        wanted = container.cpu_seconds() or [_demanded_cpu_seconds(it.pid) for it in processes]
+        wanted = container.cpu_seconds() or [_demanded_cpu_seconds(pid) for pid in pids]
         before, self._wanted = self._wanted, (now, wanted)
         if before is None or len(before[1]) != len(wanted) or now - before[0] < 1:
             return 1.0
