@@ -45,7 +45,7 @@ def find_own_cgroup() -> Path:
 
 
 def cpu_seconds() -> list[float]:
-    """Return the CPU time that the container has used; an empty list if there is no container."""
+    """Return a list with the container's CPU time, or an empty list if no container runs."""
     try:
         lines = (CGROUP_LINK / "cpu.stat").read_text("utf-8").splitlines()
     except FileNotFoundError:

@@ -23,7 +23,7 @@ USUAL_S = 3.5
 """The CPU seconds of the test boot on the reference computer, for which all timeouts were chosen.
 """
 USUAL_STARTS_S = 0.15
-"""The CPU seconds for 50 program starts, up to which a container needs no longer timeouts."""
+"""The CPU seconds for starting 50 programs. A slower computer gets longer timeouts."""
 LIMIT_S = 60.0
 NOTICEABLE = 1.5
 SPIN_S = 0.5
