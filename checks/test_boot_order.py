@@ -1,4 +1,4 @@
-"""Check the boot graph for circular dependencies after a power cut (docs/how-to/boot-graph.md)."""
+"""Check the boot graph for circular dependencies after a power cut (docs/how-to/forecast.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Check that each cluster could lose a host now (docs/how-to/clusters.md).
+"""Check that each cluster could lose a host now (docs/how-to/reboots.md).
 
 Reads every member's view of its clusters, such as etcd, Ceph, replicas and floating addresses.
 """

@@ -1,4 +1,4 @@
-"""Check that redundant guests share no single point of failure (docs/how-to/boot-graph.md)."""
+"""Check that redundant guests share no single point of failure (docs/how-to/forecast.md)."""
 
 from __future__ import annotations
 

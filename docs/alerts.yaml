@@ -1,4 +1,4 @@
-# Alerting rules for Prometheus (rule_files:), on the metrics of docs/how-to/status-and-metrics.md.
+# Alerting rules for Prometheus (rule_files:), on the metrics of docs/how-to/watch.md.
 groups:
   - name: blackstart
     rules:

@@ -1,6 +1,6 @@
 # Reboots a site one host at a time, and stops at the first NO-GO or UNPROVEN before or after a
 # reboot. Warnings do not stop it, so a cluster that never had a member to spare goes down with
-# its host. blackstart runs on the control node. See reboots.md and clusters.md.
+# its host. blackstart runs on the control node. See how-to/reboots.md.
 #
 #   ansible-playbook -i hosts.ini rolling-reboot.yaml -e blackstart_inventory=$PWD/home.yaml
 - name: Reboot each host between two gates

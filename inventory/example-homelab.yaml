@@ -290,7 +290,7 @@ dhcp:
 
 # The k3s API shows which nodes are ready, and at which address their peers know them. A server
 # is a guest, or an endpoint such as 192.0.2.74:6443. The token belongs to a service account
-# that may only list nodes; docs/how-to/k3s.md has the commands to create it.
+# that may only list nodes; docs/how-to/kubernetes.md has the commands to create it.
 k3s:
   servers: [k3s-1, k3s-2, k3s-3]
   token: env:K3S_TOKEN

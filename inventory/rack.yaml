@@ -474,7 +474,7 @@ dhcp:
 # the API does not answer.
 k3s:
   servers: [k3s1, k3s2, k3s3]
-  # The token of an account that may only list nodes (docs/how-to/k3s.md).
+  # The token of an account that may only list nodes (docs/how-to/kubernetes.md).
   token: rack:k3s-token
   ca: rack:ca.crt
 

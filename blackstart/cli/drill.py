@@ -151,7 +151,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     stronger fault needs a limit in the target's consent (docs/reference/faults.md).
 
     --testinfra PATH requires your testinfra suite to pass before each fault and again after it
-    (docs/how-to/testinfra.md). --refuse-blockers refuses a drill whose target has an open critical
+    (docs/how-to/monitors.md). --refuse-blockers refuses a drill whose target has an open critical
     finding (docs/reference/guards.md).
 
     --waive GUARD=REASON overrides one guard, and records the reason. --attended confirms that

@@ -163,7 +163,7 @@ def incidents() -> None:
     An incident consists of drifts: misconfigurations that once caused an outage. A replay applies a
     drift to the rack, tests whether `verify` detects it, and runs a drill if one can show the
     outage. It then applies the fix, verifies again, and resets the rack. See
-    docs/how-to/incidents.md.
+    docs/how-to/rack.md.
 
     Exit code 0: every result is as expected; 1: one is not; 2: usage error or invalid incident
     file; 3: a result is unknown.

@@ -39,9 +39,9 @@ def init(folder: Path) -> None:
     """Create a starter project with an example of each extension.
 
     Writes an inventory, two scenarios, a check and a custom fault into FOLDER, with the
-    configuration for pytest, tox and git (docs/how-to/ci.md). The inventory describes an example
-    site for --simulated, which needs no machines and no root. It becomes the default site of
-    FOLDER, unless FOLDER has one. No existing file is changed.
+    configuration for pytest, tox and git (docs/how-to/schedule.md). The inventory describes an
+    example site for --simulated, which needs no machines and no root. It becomes the default site
+    of FOLDER, unless FOLDER has one. No existing file is changed.
     """
     files = _starter_files()
     existing = [path for path in files if os.path.lexists(folder / path)]

@@ -263,7 +263,7 @@ class K3sClient:
         if answer.status == HTTPStatus.UNAUTHORIZED:
             text += f"; the {self._login} is wrong or has expired, see {self._source}"
         elif answer.status == HTTPStatus.FORBIDDEN:
-            text += "; see docs/how-to/k3s.md for the permissions that the account needs"
+            text += "; see docs/how-to/kubernetes.md for the permissions that the account needs"
         return kind(text)
 
 

@@ -95,7 +95,9 @@ def read_login(
         why = next(
             (problem for key, problem in _UNSUPPORTED_LOGINS.items() if key in user), _NO_LOGIN
         )
-        raise UsageError(f"{source} {why}; create a service account token as in docs/how-to/k3s.md")
+        raise UsageError(
+            f"{source} {why}; create a service account token as in docs/how-to/kubernetes.md"
+        )
     return KubeconfigCredentials(source, ca, token, identity)
 
 

@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: MAAS removed its dynamic DHCP host entries, and three k3s nodes changed address
 seen: 2025-07-27
 

@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: A boot image import ran the host out of memory, which killed the MAAS guest and stopped DHCP
 seen: 2025-07-29
 

@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: After a memory upgrade no guest started, because EFI disks and a storage were missing
 seen: 2025-12-07
 

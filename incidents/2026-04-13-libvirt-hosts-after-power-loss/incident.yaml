@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: Two libvirt hosts came back from a power loss without their guests
 seen: 2026-04-13
 rack: libvirt

@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: A hypervisor waited at boot for a NAS whose name only its own guests could resolve
 seen: 2026-04-13
 

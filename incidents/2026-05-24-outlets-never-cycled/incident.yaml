@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: >-
   Mains power returned during a shutdown, the UPS never cycled its outlets, and all machines stayed
   off

@@ -1,4 +1,4 @@
-# Format: docs/how-to/incidents.md. The commands use the rack's storages, guests and paths.
+# Format: docs/how-to/rack.md. The commands use the rack's storages, guests and paths.
 title: >-
   A hypervisor hung at boot because its name resolved to loopback, a mount was missing, and Docker
   lost its containers

@@ -1,4 +1,4 @@
-"""etcd's section and parser against real members; docs/how-to/k3s.md says how to install etcd."""
+"""etcd's section and parser against real members; CONTRIBUTING.md says how to install etcd."""
 
 from __future__ import annotations
 

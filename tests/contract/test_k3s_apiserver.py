@@ -1,4 +1,4 @@
-"""The k3s driver against a real kube-apiserver and etcd, set up as in docs/how-to/k3s.md.
+"""The k3s driver against a real kube-apiserver and etcd, set up as in docs/how-to/kubernetes.md.
 
 The responses are also compared with the constants and schemas that the rack's stand-in is held to.
 """
@@ -33,7 +33,7 @@ from tests.support.vendors.k3s_schemas import (
     fits,
 )
 
-MANUAL = ROOT / "docs/how-to/k3s.md"
+MANUAL = ROOT / "docs/how-to/kubernetes.md"
 COREDNS = "/api/v1/namespaces/kube-system/configmaps/coredns"
 TIMES = dict.fromkeys(("lastHeartbeatTime", "lastTransitionTime"), "2026-01-01T00:00:00Z")
 pytestmark = pytest.mark.timeout(600)

@@ -1,4 +1,4 @@
-"""Run the commands of docs/how-to/ci.md against a real host, each job in a fresh checkout.
+"""Run the commands of docs/how-to/schedule.md against a real host, each job in a fresh checkout.
 
 The jobs share one installed wheel. With ``BLACKSTART_TEST_INSTALL=1``, each runs the workflow's
 installation step instead, which needs a package registry.
@@ -22,7 +22,7 @@ __all__ = ["host"]  # fixtures
 
 pytestmark = [pytest.mark.integration, needs("ip", "sshd", "ssh-keygen")]
 
-PAGE = (ROOT / "docs/how-to/ci.md").read_text()
+PAGE = (ROOT / "docs/how-to/schedule.md").read_text()
 (WORKFLOW,) = map(YAML(typ="safe", pure=True).load, re.findall(r"(?s)```yaml\n(.*?)```", PAGE))
 ATTENDED_PASSES, RECORD_REPAIR = re.findall(r"(?s)```sh\n(.*?)```", PAGE)
 SCENARIO_END = """\

@@ -278,7 +278,7 @@ ADMINISTRATOR = (
 )
 NODE_READER = (
     "create a service account that may list nodes, and store its token for `token:` "
-    "(docs/how-to/k3s.md)"
+    "(docs/how-to/kubernetes.md)"
 )
 _AUTH_STATUSES = (" 401 ", " 403 ")
 

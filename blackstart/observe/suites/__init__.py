@@ -6,5 +6,5 @@
     judgements = judge_recovery(before, run_suite(...))
 
 ``run`` starts pytest with the plugin ``child``, which sends each command back to be run here.
-``judge`` is pure. See ``docs/how-to/testinfra.md``.
+``judge`` is pure. See ``docs/how-to/monitors.md``.
 """

@@ -20,7 +20,7 @@ from blackstart.practice.replay.model import ConfigDrift, Incident
 from blackstart.practice.replay.rules import problems
 
 FILE = "incident.yaml"
-FORMAT = "docs/how-to/incidents.md describes the format"
+FORMAT = "docs/how-to/rack.md describes the format"
 
 
 @dataclass(frozen=True)

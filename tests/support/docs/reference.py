@@ -47,7 +47,7 @@ Exit codes are 0 for pass, 1 for fail, 2 for a usage or inventory error, and 3 f
 Without `--inventory`, a command uses the [default site](../how-to/sites.md#the-default-site).
 `--drills` is where drills are kept, by default `reports/drills`. `--json -` writes to standard
 output. `drill` passes other options to pytest, among them `-k`, `--plan`, `--waive`, `--attended`,
-`--unattended`, `--drills`, [`--testinfra`](../how-to/testinfra.md) and
+`--unattended`, `--drills`, [`--testinfra`](../how-to/monitors.md) and
 [`--refuse-blockers`](guards.md).
 
 | `blackstart ...` | purpose | options |

@@ -130,7 +130,7 @@ def control_plane(directory: Path) -> Iterator[ControlPlane]:
     """Yield a control plane that is ready; skip the test if its programs are not installed."""
     if missing := [it for it in PROGRAMS if shutil.which(it) is None]:
         pytest.skip(
-            f"needs {', '.join(missing)} on PATH; docs/how-to/k3s.md says how to install them"
+            f"needs {', '.join(missing)} on PATH; CONTRIBUTING.md says how to install them"
         )
     plane = ControlPlane(directory, Authority.make(directory))
     try:

@@ -139,7 +139,7 @@ FORBIDDEN = (
             answers.refusal(403, FORBIDDEN),
             Rejected,
             f"one: 403 {FORBIDDEN}; "
-            "see docs/how-to/k3s.md for the permissions that the account needs",
+            "see docs/how-to/kubernetes.md for the permissions that the account needs",
         ),
         (
             answers.refusal(500, "etcdserver: request timed out"),

@@ -230,7 +230,7 @@ def test_a_login_of_another_kind_is_refused_with_a_way_out(
 ) -> None:
     said = refusal(written(tmp_path, home=user))
     assert f"{words}" in said
-    assert said.endswith("create a service account token as in docs/how-to/k3s.md")
+    assert said.endswith("create a service account token as in docs/how-to/kubernetes.md")
     assert "hunter22" not in said
 
 

@@ -97,7 +97,7 @@ class ClusterStateReader(HostStateReader):
             is_malformed = not isinstance(error, OSError)
             reason = "the API's response is malformed" if is_malformed else str(error)
             if baseline is None and isinstance(error, KubernetesAuthError):
-                remedy = "apply the role in docs/how-to/k3s.md"
+                remedy = "apply the role in docs/how-to/kubernetes.md"
                 raise MissingPermissions(f"{reason}; {remedy}") from None
             if baseline is None:
                 raise Unreachable(reason) from None

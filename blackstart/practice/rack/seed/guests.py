@@ -21,7 +21,7 @@ K3S_USERS = {
 }
 """The user of each token.
 
-The first may list nodes, as docs/how-to/k3s.md describes; the other has no role.
+The first may list nodes, as docs/how-to/kubernetes.md describes; the other has no role.
 """
 
 # The units that a container needs; the others of the image (udev, login sessions, tpm, hugepages,

@@ -221,7 +221,7 @@ def test_narrow_token_is_a_gap_and_a_rejected_one_is_unproven(drill, status, ver
     judgements, gaps = drill.finish({})
     assert [judgement.verdict for judgement in judgements] == verdicts
     assert "pods is forbidden" in gaps
-    assert ("apply the role in docs/how-to/k3s.md" in gaps) is (status == 403)
+    assert ("apply the role in docs/how-to/kubernetes.md" in gaps) is (status == 403)
 
 
 @pytest.mark.extended
