@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from blackstart.pace import paced
@@ -17,7 +18,7 @@ from blackstart.practice.rack.directories import RUNTIME
 from blackstart.practice.rack.errors import RackError, RackMachineError
 from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.seed.volumes import disk_volume
-from blackstart.practice.rack.topology import QUICK, RackMachine
+from blackstart.practice.rack.topology import RackGuest, RackMachine
 
 SCRIPT = Path(__file__).with_name("container.sh")
 PROCESS = Path("/proc/self")
@@ -44,13 +45,13 @@ def find_own_cgroup() -> Path:
     raise RackMachineError("cgroup v2 is not mounted")
 
 
-def cpu_seconds() -> list[float]:
-    """Return a list with the container's CPU time, or an empty list if no container runs."""
+def cpu_seconds() -> float:
+    """Return the CPU time that the container has used, which is zero before it starts."""
     try:
         lines = (CGROUP_LINK / "cpu.stat").read_text("utf-8").splitlines()
     except FileNotFoundError:
-        return []
-    return [int(dict(line.split() for line in lines)["usage_usec"]) / 1e6]
+        return 0.0
+    return int(dict(line.split() for line in lines)["usage_usec"]) / 1e6
 
 
 def release() -> None:
@@ -90,8 +91,10 @@ class ContainerProcess:
         self.process = process
 
     @classmethod
-    async def start(cls, machine: RackMachine, boot: QemuBootFiles) -> ContainerProcess:
-        """Boot the container, and return once its systemd runs.
+    async def start(
+        cls, machine: RackMachine, boot: QemuBootFiles, guests: Sequence[RackGuest]
+    ) -> ContainerProcess:
+        """Boot the container with its guests' disks mounted, and return once its systemd runs.
 
         Raises ``RackMachineError`` with the reason if this computer cannot run it.
         """
@@ -104,7 +107,7 @@ class ContainerProcess:
             cgroup.mkdir()
         except OSError as error:
             raise RackMachineError(f"cannot create {cgroup}: {error.strerror}") from error
-        volumes = (disk_volume(guest).partition(":")[2] for guest in QUICK.guests_of(machine.name))
+        volumes = (disk_volume(guest).partition(":")[2] for guest in guests)
         environment = {
             "PATH": SYSTEM_PATH,
             "PYTHON": sys.executable,

@@ -154,6 +154,7 @@ async def serve(settings: RackSupervisorSettings) -> None:
             QemuBootFiles(
                 image, home, seed_hash(home.machine_files(machine.name).seed_archive), settings.kvm
             ),
+            topology.guests_of(machine.name),
         )
         for machine in topology.machines
     }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from typing import Literal
 
 from blackstart.practice.rack.container import ContainerProcess
@@ -11,7 +12,7 @@ from blackstart.practice.rack.errors import RackMachineError
 from blackstart.practice.rack.qemu import QemuProcess
 from blackstart.practice.rack.qemu_command import QemuBootFiles
 from blackstart.practice.rack.record import record_machine_process
-from blackstart.practice.rack.topology import RackMachine
+from blackstart.practice.rack.topology import RackGuest, RackMachine
 
 PowerState = Literal["On", "Off"]
 RestorePolicy = Literal["AlwaysOn", "AlwaysOff", "LastState"]
@@ -29,13 +30,16 @@ class RackMachinePowerControl:
     power loss. An emulated machine gets a new process at each reset, and stays on meanwhile.
     """
 
-    def __init__(self, machine: RackMachine, boot: QemuBootFiles) -> None:
+    def __init__(
+        self, machine: RackMachine, boot: QemuBootFiles, guests: Sequence[RackGuest] = ()
+    ) -> None:
         self.machine = machine
         self.name = machine.name
         self.restore_policy: RestorePolicy = "AlwaysOn"
         self.swallow_next = False
         self.crashes = 0
         self._boot = boot
+        self._guests = guests
         self._process: QemuProcess | ContainerProcess | None = None
         self._lock = asyncio.Lock()
         self._timer: asyncio.Task[None] | None = None
@@ -118,7 +122,7 @@ class RackMachinePowerControl:
         if self._process is not None:
             await self._process.kill()
         if self.machine.is_container:
-            self._process = await ContainerProcess.start(self.machine, self._boot)
+            self._process = await ContainerProcess.start(self.machine, self._boot, self._guests)
             record_machine_process(self.name, self._process.pid)
             log.info("%s: on, container process %d", self.name, self._process.pid)
             return

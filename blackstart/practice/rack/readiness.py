@@ -354,7 +354,10 @@ class _RackStartupTracker:
         """
         pids = [process.pid for process in record.recorded_machine_processes()]
         now = time.monotonic()
-        wanted = container.cpu_seconds() or [_demanded_cpu_seconds(pid) for pid in pids]
+        if self.topology.is_container:
+            wanted = [container.cpu_seconds()]
+        else:
+            wanted = [_demanded_cpu_seconds(pid) for pid in pids]
         before, self._wanted = self._wanted, (now, wanted)
         if before is None or len(before[1]) != len(wanted) or now - before[0] < 1:
             return 1.0
