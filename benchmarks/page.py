@@ -11,7 +11,8 @@ from typing import Any
 PAGE = Path(__file__).parents[1] / "docs/reference/speed.md"
 DETAILS_PAGE = Path(__file__).with_name("README.md")
 RESULTS = Path(__file__).parent / "results"
-ONE_HOST_LINK = "../docs/reference/speed.md#verify-and-a-drill-on-one-host-releases"
+DRILL_LINK = "../docs/reference/speed.md#a-drill-on-one-host-releases"
+VERIFY_LINK = "../docs/reference/speed.md#checking-one-host-verify_host"
 ALIKE = 10
 """The percentage by which two runs may always differ, since a single round has no spread."""
 HEAD = """\
@@ -34,9 +35,10 @@ DETAILS_HEAD = """\
 [Performance](../docs/reference/speed.md) has the times of whole commands; this page measures
 their parts and alternatives, each on a host of its own. Each heading ends with the benchmark's
 NAME. Where possible, figures are ratios within one run, so they do not depend on the computer's
-speed. `benchmarks/results/` has the full data of both pages, and a run also prints whether it
-meets its goal. Figures from before 2026-12-29 predate version 0.4.0, which reads more of each
-host."""
+speed. Not every benchmark is repeated for each release, so each section ends with its date.
+
+`benchmarks/results/` has the full data of both pages. A run also prints whether it meets its goal.
+Some benchmarks take an earlier installation, and print the comparison with it."""
 
 Sections = dict[str, tuple[str, Callable[[dict[str, Any]], Iterator[str]]]]
 """The title and the formatter of each benchmark on a page."""
@@ -81,7 +83,7 @@ def first_drill(result: dict[str, Any]) -> Iterator[str]:
     runs = [result[name] for name in names]
     yield "`tox -e demo` runs four drills on emulated machines, or with `--quick` two on a"
     yield "container. It starts in a clean clone on a bare Debian, with no cache and no KVM (one"
-    yield "run each).\n"
+    yield "run each, back to back).\n"
     yield "| |" + "".join(f" {titles[name]} (`{result[name]['revision']}`) |" for name in names)
     yield "|---|" + "---|" * len(runs)
     for key, title in FIRST_DRILL_ROWS.items():
@@ -191,7 +193,7 @@ def analysis(result: dict[str, Any]) -> Iterator[str]:
 def overhead(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time that a drill adds to its outage."""
     yield "The overhead is the time that a drill takes before and after the outage, excluding the"
-    yield f"hold time. [Performance]({ONE_HOST_LINK})"
+    yield f"hold time. [Performance]({DRILL_LINK})"
     yield "has it in seconds. The rack's machines are emulated. The phases include all reads of"
     yield "each host's state: `host states` before the fault, and `judge` after it.\n"
     yield "| site | drills | longest phases |"
@@ -215,7 +217,7 @@ def overhead(result: dict[str, Any]) -> Iterator[str]:
 def verify(result: dict[str, Any]) -> Iterator[str]:
     """Describe the cost of the whole ``verify`` command."""
     yield "`verify` says GO for these hosts, which run on the measuring computer. The last two"
-    yield f"columns show [its CPU time]({ONE_HOST_LINK})"
+    yield f"columns show [its CPU time]({VERIFY_LINK})"
     yield "relative to two alternatives in the same run: `pytest checks` with one test per target,"
     yield "and one `ssh HOST sh` per host, which runs no checks.\n"
     yield "| hosts | elapsed | memory | relative to `pytest checks` | relative to ssh |"
@@ -232,44 +234,39 @@ def verify(result: dict[str, Any]) -> Iterator[str]:
 
 
 RELEASE_ROWS = {
-    "verify": "`verify HOST`, CPU time",
-    "drill": "a drill, from the command to its verdict, without outage and hold time",
+    "drill": "from the command to its verdict, without outage and hold time",
     "startup": "of which startup",
     "before": "of which guards, baselines and the steady state",
     "after": "of which the last reads and the verdict",
-    "host": "the drill's CPU time on the host, less its idle use",
+    "host": "CPU time on the host, less its idle use",
 }
 
 
 def releases(result: dict[str, Any]) -> Iterator[str]:
-    """Compare two installations on one host."""
-    yield "Both versions are installed from wheels, and take turns on one host with filled caches"
+    """Describe the time of a drill on one host."""
+    medians = result["medians"]
+    yield f"Version {result['current']} is installed from a wheel, and its caches are filled"
     yield f"(medians; rounds: {result['rounds']}). The drill is `{result['drill']}`, and the"
-    yield f"inventory declares {result['services']} services. With any probe other than ping, the"
-    yield "3 s of steady state cannot overlap the baselines.\n"
-    yield f"| | {result['earlier']} | {result['current']} | ratio |"
-    yield "|---|---|---|---|"
+    yield f"inventory declares {result['services']} services. If it declares any, their probes"
+    yield "add up to 3 s before the fault.\n"
+    yield "| | time |"
+    yield "|---|---|"
     for name, title in RELEASE_ROWS.items():
-        earlier, current = (result["medians"][f"{side} {name}"] for side in ("earlier", "current"))
-        ratio = current / earlier
-        yield f"| {title} | {earlier:.1f} s | {current:.1f} s | {ratio:.2f} |"
-        if name == "host":
-            yield goal("at most 0.85 times the host's CPU time", ratio <= 0.85, f"{ratio:.2f}")
+        yield f"| {title} | {medians[f'current {name}']:.1f} s |"
+    for name in ("verify", *RELEASE_ROWS):
+        ratio = medians[f"current {name}"] / medians[f"earlier {name}"]
+        yield Remark(f"{name}: {ratio:.2f} times the figure of {result['earlier']}")
 
 
 def verify_host(result: dict[str, Any]) -> Iterator[str]:
-    """Compare the controller's CPU time for ``verify HOST`` in two revisions."""
-    yield "Both revisions are installed from wheels, and read the same host with filled caches."
-    yield "They run at the same time on one CPU, so that other load slows both alike"
-    yield f"(medians; rounds: {result['rounds']}). The host is a Debian home server in a container,"
-    yield "for which `verify` cannot prove a boot. The benchmark does not start this host.\n"
-    yield "| revision | result | CPU time on the controller |"
-    yield "|---|---|---|"
-    for side in (result["earlier"], result["current"]):
-        yield f"| `{side['revision']}` | {side['verdict']} | {side['cpu_s']:.1f} s |"
-    low, ratio, high = result["figures"]["ratio"]
-    yield f"\nThe ratio of the CPU times is {ratio:.2f} (quartiles: {low:.2f} and {high:.2f})."
-    yield goal("at most 0.8 times the earlier revision's CPU time", ratio <= 0.8, f"{ratio:.2f}")
+    """Describe the controller's CPU time for ``verify HOST``."""
+    current = result["current"]
+    yield f"`verify HOST` takes {current['cpu_s']:.1f} s of CPU time on your computer, installed"
+    yield f"from a wheel and with filled caches (medians; rounds: {result['rounds']}). The host is"
+    yield "a Debian home server in a container, which the benchmark does not start."
+    _, ratio, _ = result["figures"]["ratio"]
+    earlier = result["earlier"]["revision"]
+    yield goal(f"at most 0.8 times the CPU time of {earlier}", ratio <= 0.8, f"{ratio:.2f}")
 
 
 def stored_drills(result: dict[str, Any]) -> Iterator[str]:
@@ -445,61 +442,41 @@ def host_state(result: dict[str, Any]) -> Iterator[str]:
 
 
 BEHAVIOUR_ROWS = {
-    "earlier": "version 0.3.0, which does not read behaviour",
-    "current": "with behaviour",
+    "current": "an ordinary host",
     "grown": "the same, with 2 GB of journal and 10,000 connections",
 }
 
 
 def behaviour(result: dict[str, Any]) -> Iterator[str]:
-    """Describe what the behaviour of services adds to one read of a host."""
+    """Describe how a large journal and many connections affect one read of a host."""
     medians = result["medians"]
     yield "The table shows the median cost of one read of a host with real applications."
-    yield "The benchmark takes an inventory, a disposable host, and with `--earlier` the Python of"
-    yield "the older release. Elapsed times depend heavily on the load.\n"
+    yield "Elapsed times depend heavily on the load.\n"
     yield "| | CPU time on the host | elapsed |"
     yield "|---|---|---|"
     for name, title in BEHAVIOUR_ROWS.items():
         cpu_s, wall_s = medians[f"{name}, host, s"], medians[f"{name}, wall, s"]
         yield f"| {title} | {cpu_s:.2f} s | {wall_s:.1f} s |"
-
-
-def cluster_cost(result: dict[str, Any]) -> Iterator[str]:
-    """Describe what the detection of clusters adds to one read of a host that has none."""
-    medians = result["medians"]
-    yield "The host is a Debian 12 home server in a container, with PostgreSQL and Redis."
-    yield "The benchmark takes an inventory, a host and the Python of the older release"
-    yield f"(medians of {result['reads']} reads each, in alternation).\n"
-    current = f"`{result['checkout']}`"
-    yield f"| one read | version 0.4.0, which detects no clusters | {current} | ratio |"
-    yield "|---|---|---|---|"
-    ratios = []
-    for clock, title in {"wall": "elapsed", "host": "CPU time on the host"}.items():
-        old, new = medians[f"earlier, {clock}, s"], medians[f"current, {clock}, s"]
-        ratios.append(new / old)
-        yield f"| {title} | {old:.2f} s | {new:.2f} s | {new / old:.2f} |"
-    yield goal("at most 1.05 times", max(ratios) <= 1.05, f"{max(ratios):.2f} times")
+    ratio = medians["current, host, s"] / medians["earlier, host, s"]
+    yield Remark(f"The host's CPU time is {ratio:.2f} times that with the earlier release.")
 
 
 def clients(result: dict[str, Any]) -> Iterator[str]:
-    """Describe what the lookups and paths of clients add to one read of a host."""
-    medians, ratios = result["medians"], {}
+    """Describe how networks and a silent resolver affect one read of a host."""
+    medians = result["medians"]
     yield f"The host is a Debian 12 home server with {result['containers']} added Docker containers"
-    yield "and one resolver, which gets at most five queries a second. The benchmark takes an"
-    yield "inventory, a disposable host, an image, and the Python of the older release.\n"
-    current = f"`{result['checkout']}`"
-    yield f"| one read (median) | version 0.5.0, which tests no clients | {current} | ratio |"
-    yield "|---|---|---|---|"
+    yield "and one resolver, which gets at most five queries a second.\n"
+    yield "| | one read (median) |"
+    yield "|---|---|"
     for count in result["networks"]:
         old, new = (
             medians[f"{name}, {count} networks, wall, s"] for name in ("earlier", "current")
         )
-        ratios[count] = new / old
-        yield f"| {count} networks | {old:.2f} s | {new:.2f} s | {new / old:.2f} |"
-    dead = medians["dead, wall, s"]
-    yield f"| the same, while the resolver is silent | | {dead:.2f} s | |"
-    for count, ratio in ratios.items():
+        yield f"| {count} networks | {new:.2f} s |"
+        ratio = new / old
         yield goal(f"at most 1.15 times on {count} networks", ratio <= 1.15, f"{ratio:.2f} times")
+    dead = medians["dead, wall, s"]
+    yield f"| the same, while the resolver is silent | {dead:.2f} s |"
     yield goal("dead resolvers add at most 10 s", dead - new <= 10, f"{dead - new:.1f} s")
 
 
@@ -582,7 +559,6 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
 
     old, now, parts = result["earlier"], result["now"], result["parts"]
     revision = f"`{result['revision']}`"
-    current = f"`{result['checkout']}`"
     yield "`verify --before reboot:HOST` reads a Debian 12 home server in a container, with"
     yield f"{result['services']} running services. The host's kernel counts new processes and"
     yield "threads, and the CPU time of the whole host, less its idle use"
@@ -591,11 +567,10 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
     yield "A container has no kernel images, whose decompression adds to the cost on a machine.\n"
     yield "| | processes | CPU time |"
     yield "|---|---|---|"
-    yield f"| {revision}, which does not read the host's state | {cells(old['later'])} |"
-    yield f"| {current} | {cells(now['later'])} |"
-    yield f"| {current}, a host's first run, which reads its state twice | {cells(now['first'])} |"
+    yield f"| the first run, which reads the host's state twice | {cells(now['first'])} |"
+    yield f"| each later run | {cells(now['later'])} |\n"
     is_same = old["findings"] == now["findings"]
-    yield f"\n{'The same' if is_same else 'Different'} checks fail in both revisions.\n"
+    yield Remark(f"{'The same' if is_same else 'Different'} checks fail in both revisions.")
     yield "| part | processes | CPU time |"
     yield "|---|---|---|"
     for name, title in HOST_COST_PARTS.items():
@@ -615,16 +590,13 @@ def host_cost(result: dict[str, Any]) -> Iterator[str]:
 
 
 def suite_time(result: dict[str, Any]) -> Iterator[str]:
-    """Describe the duration of the README's test command, beside that of an earlier version."""
-    runs = [result[name] for name in ("baseline", "current") if name in result]
-    yield "`tox -e test` in a clean clone (one run each). The total includes the installation.\n"
-    yield "| revision | passed tests | total, s | pytest, s | CPU time, s |"
-    yield "|---|---|---|---|---|"
-    row = "| `{revision}` | {passed} | {total_s:.0f} | {pytest_s:.0f} | {cpu_s} |"
-    yield from map(row.format_map, runs)
-    if len(runs) == 2:
-        ratio = runs[1]["total_s"] / runs[0]["total_s"]
-        yield f"\nThe later revision takes {ratio:.2f} times as long."
+    """Describe the duration of the README's test command."""
+    if current := result.get("current"):
+        yield "In a clean clone, `tox -e test` takes {total_s:.0f} s,".format_map(current)
+        yield "including the installation. pytest runs {passed:,} tests in".format_map(current)
+        yield "{pytest_s:.0f} s (one run).".format_map(current)
+    if current and "baseline" in result:
+        ratio = current["total_s"] / result["baseline"]["total_s"]
         yield goal("at most 0.5 times the baseline", ratio <= 0.5, f"{ratio:.2f}")
 
 
@@ -634,13 +606,10 @@ def after_reboot(result: dict[str, Any]) -> Iterator[str]:
     yield "once it has started, with the default hold time. Each figure is one run. The benchmark"
     yield "needs a suite of test hosts that is not part of this repository."
     if current := result.get("current"):
-        yield f"\n| version | {' | '.join(current['cases'])} |"
-        yield "|---|---|---|---|"
-        for part, title in (("current", "`{revision}`"), ("baseline", "{version}, all at once")):
-            if part in result:
-                rows = result[part]["cases"].values()
-                cells = (f"{row['after']} in {row['after_s']:.0f} s" for row in rows)
-                yield f"| {title.format_map(result[part])} | {' | '.join(cells)} |"
+        yield "\n| host | verdict | time |"
+        yield "|---|---|---|"
+        for name, row in current["cases"].items():
+            yield f"| {name} | {row['after']} | {row['after_s']:.0f} s |"
         healthy, *broken = current["cases"].values()
         ratio = max(row["after_s"] for row in broken) / healthy["after_s"]
         is_right = healthy["after"] == "GO" and all(row["after"] == "NO-GO" for row in broken)
@@ -659,17 +628,15 @@ def containers(result: dict[str, Any]) -> Iterator[str]:
     old, new = (result["figures"][f"{name}, s"][1] for name in ("baseline", "current"))
     yield f"A Debian 12 home server has {result['containers']} added Docker containers, of which"
     yield f"{result['daemons']} run nginx or Redis and get a configuration test."
-    yield f"`verify --before reboot` takes {new:.1f} s at `{result['checkout']}`, and"
-    yield f"{old:.1f} s in version 0.6.0, which tests no container"
-    yield f"(medians of {result['rounds']} runs each, in alternation)."
+    yield f"`verify --before reboot` takes {new:.1f} s (median of {result['rounds']} runs)."
     yield "The benchmark needs a suite of test hosts that is not part of this repository."
     yield goal("at most 1.15 times the baseline", new / old <= 1.15, f"{new / old:.2f} times")
 
 
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
-    "releases": ("`verify` and a drill on one host", releases),
-    "verify_host": ("`verify HOST` in two revisions", verify_host),
+    "releases": ("A drill on one host", releases),
+    "verify_host": ("Checking one host", verify_host),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
     "twin": ("Booting a twin", twin_command),
@@ -687,7 +654,6 @@ COMPONENTS: Sections = {
     "host_state": ("Reading a host's state", host_state),
     "clients": ("Testing lookups and paths as clients", clients),
     "behaviour": ("Reading the behaviour of services", behaviour),
-    "cluster_cost": ("Detecting clusters", cluster_cost),
     "monitors": ("Reading your monitoring", monitors),
     "workloads": ("Measuring lost writes", workloads),
     "kubernetes": ("Reading a Kubernetes cluster", kubernetes),
@@ -732,15 +698,23 @@ def print_remarks(name: str, result: dict[str, Any]) -> None:
         print(line)
 
 
+def measured_commit(result: dict[str, Any]) -> str | None:
+    """Return the commit that a benchmark has measured, if its result names one."""
+    current = result.get("current")
+    return current["revision"] if isinstance(current, dict) else result.get("checkout")
+
+
 def render(sections: Sections, stored: dict[str, dict[str, Any]]) -> Iterator[str]:
-    """Format each section that has a stored result, with its date and hardware."""
+    """Format each section that has a stored result, with its date, commit and hardware."""
     for name, (title, section) in sections.items():
         if result := stored.get(name):
             machine = result["machine"]
             yield f"\n## {title}: `{name}`\n"
             yield from (line for line in section(result) if not isinstance(line, Remark))
+            commit = measured_commit(result)
             yield (
-                f"\nMeasured {result['day']} on {machine['processors']} x {machine['processor']}, "
+                f"\nMeasured {result['day']}{f' at `{commit}`' if commit else ''} on "
+                f"{machine['processors']} x {machine['processor']}, "
                 f"load {machine['load']}, Python {machine['python']}."
             )
 
