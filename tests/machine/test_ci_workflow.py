@@ -25,6 +25,7 @@ pytestmark = [pytest.mark.integration, needs("ip", "sshd", "ssh-keygen")]
 PAGE = (ROOT / "docs/how-to/schedule.md").read_text()
 (WORKFLOW,) = map(YAML(typ="safe", pure=True).load, re.findall(r"(?s)```yaml\n(.*?)```", PAGE))
 ATTENDED_PASSES, RECORD_REPAIR = re.findall(r"(?s)```sh\n(.*?)```", PAGE)
+*STEPS, UPLOAD = WORKFLOW["jobs"]["drill"]["steps"]
 SCENARIO_END = """\
         if "KILL_JOB" in os.environ:
             os.killpg(0, signal.SIGKILL)
@@ -78,7 +79,7 @@ class Runner:
     def job(self, **variables):
         """Run the workflow and return the result of its drill. All other steps must succeed."""
         drill = None
-        for step in WORKFLOW["jobs"]["drill"]["steps"]:
+        for step in STEPS:
             if drill and drill.returncode and step.get("if") != "always()":
                 continue
             if step.get("uses", "").startswith("actions/checkout@"):
@@ -131,6 +132,11 @@ def test_workflow_runs_only_by_schedule_or_by_hand():
     assert set(WORKFLOW["on"]) == {"schedule", "workflow_dispatch"}
 
 
+def test_workflow_uploads_the_report_only_on_request():
+    assert UPLOAD["uses"].startswith("actions/upload-artifact@")
+    assert UPLOAD["if"] == "always() && vars.UPLOAD_REPORT == 'true'"
+
+
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_workflow_keeps_the_record_through_failure_repair_and_retest(host, runner):
     shell(host, "touch /var/lib/orders")
@@ -153,6 +159,7 @@ def test_workflow_keeps_the_record_through_failure_repair_and_retest(host, runne
     assert retested["closed"]
     record = runner.home / "blackstart-record/reports"
     assert "the orders are lost" in (record / "html/index.html").read_text()
+    assert "the orders are lost" in runner.output(f"cat {UPLOAD['with']['path']}/index.html")
     assert record.stat().st_mode & 0o077 == 0
 
     assert runner.job(KILL_JOB="1").returncode == -9
