@@ -83,7 +83,7 @@ class Consent(InventorySection):
 
     after_restart: bool = Field(default=False, exclude_if=not_)
     """Whether a node also renews its lease after a drill has restarted MAAS, DHCP or DNS. Only for
-    ``lease-renewal``; a guest with that consent always does."""
+    ``lease-renewal``. A guest with that consent renews its lease even without this key."""
 
     @model_validator(mode="after")
     def _check_exclusions(self) -> Self:

@@ -325,8 +325,9 @@ class Node(InventorySection):
     """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
     BMC, or if its BMC does not report this setting."""
     runs: tuple[HostService, ...] = ()
-    """Services on this node whose drills should run although ``compose``, ``dns`` and ``dhcp`` have
-    no entry for them, such as a resolver that listens only on the loopback interface."""
+    """Services to drill on this node that have no entry in ``compose``, ``dns`` or ``dhcp``, such
+    as a resolver that listens only on the loopback interface. A service with an entry, such as a
+    Pi-hole in ``dns.servers``, does not need this key."""
     may_break: Consents = {}
     """The faults that drills may inject into this node. Any other fault is refused."""
     boot_budget: Budget = 300.0
@@ -712,7 +713,8 @@ class Inventory(InventorySection):
     """The hold time: how long everything must answer without interruption to count as recovered."""
     settle: Annotated[float, duration_range_validator("0s", "1h")] = 30.0
     """How long after a recovery the site may take to return to its earlier state, for example while
-    DNS caches expire. In a drill, its facts, names and DHCP offers share one such period."""
+    DNS caches expire. A drill waits once for the site's state, DNS names and DHCP offers together,
+    not once for each."""
     real: tuple[str, ...] = ()
     """The systems of the site that are real rather than emulated, as text for reports."""
     stand_ins: tuple[str, ...] = ()

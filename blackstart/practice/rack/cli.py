@@ -116,10 +116,10 @@ def demo(quick: bool, defect: str | None, only: tuple[str, ...], keep: bool) -> 
 @rack.command()
 @_reporting_rack_errors
 def twin() -> None:
-    """Watch a twin find a drift that the checks miss, on one small virtual machine.
+    """Show on one small virtual machine how booting a copy finds a problem that the checks miss.
 
     The first run builds the machine's disk, which needs root and Debian's packages. Exit code 0:
-    the twin found the drift.
+    the copy revealed the problem.
     """
     from blackstart.practice.rack.twin_demo import tour  # noqa: PLC0415 - loads the ssh stack
 
