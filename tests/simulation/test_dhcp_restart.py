@@ -18,6 +18,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import SimulatedSiteState
+from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.fault_families import CASES
@@ -119,6 +120,21 @@ def test_summary_has_the_lease_time_and_says_that_no_client_renewed(tmp_path):
     (result,) = stored_summary(harness.drills / "one").dhcp
     assert (result.lease_s, result.was_restarted, result.renewed) == (120, True, ())
     assert "leases last 2m00s; no client renewed" in output(harness)
+
+
+@pytest.mark.parametrize("was_restarted", [True, False])
+def test_restart_between_two_probes_is_reported_as_too_short_to_measure(tmp_path, was_restarted):
+    harness = harness_of(tmp_path, site())
+    harness.run(RESTART)
+    summary = stored_summary(harness.drills / "one")
+    servers = [
+        result.model_copy(update={"was_restarted": was_restarted}) for result in summary.dhcp
+    ]
+    probes = [probe.model_copy(update={"outage": None}) for probe in summary.probes]
+    text = " ".join(
+        describe_dhcp_servers(summary.model_copy(update={"dhcp": servers, "probes": probes}))
+    )
+    assert ("too short" in text) is was_restarted
 
 
 def with_offers_after_the_fault(harness, change):

@@ -180,3 +180,23 @@ def test_early_dhcp_offers_count_only_if_the_site_was_already_back(
 
     assert site.offer_listener.scan("lan").value == expected
     assert site.offer_listener.scan("lan").value == ("router", "late guest")
+
+
+def test_dhcp_listening_spans_only_the_first_snapshot(tmp_path):
+    calls = []
+    world = SimulatedSiteState(small_site())
+    site = Harness(tmp_path, world).site
+    listener = SimpleNamespace(
+        start=lambda: calls.append("start"), discard=lambda: calls.append("discard")
+    )
+
+    def take_snapshot():
+        calls.append("snapshot")
+        return site.facts()
+
+    drivers = replace(site, offer_listener=listener, facts=take_snapshot)
+    drill = Harness(tmp_path, world, drivers).drill()
+    with drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+
+    assert calls[:3] == ["start", "snapshot", "discard"]
