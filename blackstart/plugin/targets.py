@@ -257,6 +257,13 @@ def is_selected_by_name(config: pytest.Config, function: str) -> bool:
     return any(function in re.findall(r"\w+", text) for text in given)
 
 
+def _is_named_target(metafunc: pytest.Metafunc, target: str) -> bool:
+    """Return whether the command line names a scenario with this target, as in ``test_x[nas]``."""
+    test_id = re.escape(f"{metafunc.definition.originalname}[{target}]")
+    selections = (metafunc.config.getoption("keyword"), *metafunc.config.args)
+    return any(re.search(rf"\b{test_id}", selection) for selection in selections)
+
+
 def _skip_unless_named(
     metafunc: pytest.Metafunc, marker: pytest.Mark, inventory: Inventory, target: str
 ) -> object:
@@ -306,6 +313,9 @@ def _targets_or_skip_reason(  # noqa: PLR0911
         # A twin already consents to every fault that fits it.
         able = not twins and _simulatable_targets(site, fault, found, whole=whole, serving=serving)
         return able or _describe_missing_target(metafunc, site, fixture, fault, found)
+    if metafunc.config.getoption("plan") and not twins:
+        # The consent guard refuses a named target that has not consented, and prints its entry.
+        targets = [name for name in found if name in targets or _is_named_target(metafunc, name)]
     if not targets and fault is not None:
         _suggest_consent(metafunc, site, fault, list(site.nodes) if whole else found, whole=whole)
     may_lack_clients = serving == "nas" and {*found} <= {*hosting.nas_hosts_without_mounts(site)}

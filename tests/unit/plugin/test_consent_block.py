@@ -95,3 +95,20 @@ def test_block_warns_of_a_service_consent_that_names_no_unit():
     _, _, pasted = block.partition("\n")
     assert "# without `units:` under service-kill, your" in pasted
     assert parse(HOST + pasted, "home.yaml").may_break("box").keys() == wanted.keys()
+
+
+@pytest.mark.parametrize("other_consents", ["{}", "{reboot: {until: 2099-01-01}}"])
+def test_plan_prints_the_consent_of_a_target_that_is_selected_by_name(pytester, other_consents):
+    other = f"  other: {{address: 192.0.2.9, role: host, may_break: {other_consents}}}\n"
+    inventory = HOST.replace("nodes:\n", f"nodes:\n{other}")
+    pytester.makepyfile(test_mine=(ROOT / "scenarios/test_node_reboot.py").read_text())
+    selection = ("test_mine.py", "-k", "test_node_reboot[box]")
+
+    plan = run(pytester, *selection, "--plan", inventory=inventory)
+    ((heading, line),) = re.findall(r"^consent +(.*)\n(.*)", plan.stdout.str(), re.MULTILINE)
+    assert (plan.ret, "nodes.box" in heading) == (3, True)
+    assert run(pytester, *selection, "--plan", inventory=f"{inventory}{line}\n").ret == 0
+
+    armed = run(pytester, *selection, "--arm", "home", inventory=inventory)
+    armed.assert_outcomes()
+    assert armed.ret != 0
