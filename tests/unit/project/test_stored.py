@@ -19,6 +19,7 @@ from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.loader.inventory import load
 from blackstart.model.results.finding import FINDINGS
 from blackstart.practice.simulation.world import SimulatedSiteState
+from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
@@ -29,12 +30,11 @@ from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness
-from tests.support.paths import ROOT, SHARED
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.extended
 
 RELEASED = ROOT / "tests/released"
-OF_FORMAT_2 = SHARED / "released/be501edc"
 RELEASED_TESTS = {
     "5f579ac": 437,
     "5cc2fd6e": 619,
@@ -44,6 +44,7 @@ RELEASED_TESTS = {
     "524ef6c2": 771,
     "c12a0586": 819,
     "bbe1dbf7": 819,
+    "be501edc": 868,
 }
 """The released commits, with the number of tests that each has for its example inventory."""
 OLD_NAMES_IN_SCENARIO = "ignore:.* is deprecated; use :DeprecationWarning:released_scenario"
@@ -113,9 +114,16 @@ def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(
     assert ("owner anna" in text, "UNREADABLE" in text) == (True, False)
 
 
-@pytest.mark.parametrize("version", ["c12a0586", "bbe1dbf7"])
-def test_blocker_states_and_drill_of_0_5_and_0_6_keep_their_meaning(
-    home: Path, version: str, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("version", "counts", "day"),
+    [
+        ("c12a0586", "3 open, 1 critical", "Sat 2027-01-02"),
+        ("bbe1dbf7", "3 open, 1 critical", "Sat 2027-01-02"),
+        ("be501edc", "4 open, 1 critical", "Sun 2027-01-03"),
+    ],
+)
+def test_stored_blocker_states_and_drill_keep_their_meaning(
+    home: Path, version: str, counts: str, day: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(home / version)
 
@@ -123,8 +131,8 @@ def test_blocker_states_and_drill_of_0_5_and_0_6_keep_their_meaning(
         command = [*arguments, "--inventory", "site.yaml"]
         return CliRunner().invoke(blackstart, command, catch_exceptions=False).output
 
-    assert "3 open, 1 critical" in run("findings", "list")
-    assert "NO-GO for home on Sat 2027-01-02" in run("watch", "status")
+    assert counts in run("findings", "list")
+    assert f"NO-GO for home on {day}" in run("watch", "status")
     assert "photos.service" in run("explain", "1")
     assert "has no open faults" in run("recover", "--list")
     run("history", "--page", "page.html", "--json", "history.json")
@@ -139,6 +147,16 @@ def test_blocker_states_and_drill_of_0_5_and_0_6_keep_their_meaning(
     assert record.latest.state.unread == {}
 
 
+def test_state_before_an_upgrade_of_format_6_is_rewritten_whole(home: Path) -> None:
+    file = home / "be501edc/reports/verify/before-upgrade/home/home.json"
+    stored = load_state(file)
+    save_state(file, stored)
+    rewritten = load_state(file)
+    assert (stored.format, rewritten.format) == (6, 7)
+    assert rewritten.model_dump(exclude={"format"}) == stored.model_dump(exclude={"format"})
+    assert rewritten.state.units.value.units["photos.service"].file == "disabled"
+
+
 @pytest.mark.parametrize("version", ["5cc2fd6e", "278e0559"])
 def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str) -> None:
     words = ["evidence", "verify", f"{version}/pack.zip", "--signers", f"{version}/allowed_signers"]
@@ -147,7 +165,7 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
 
 
 @pytest.mark.parametrize(
-    "version", [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7"]
+    "version", [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc"]
 )
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
@@ -159,18 +177,6 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
     assert {drill.directory.name: drill.verdict for drill in found.all_drills} == kept
     text = page(found, AllureLinks(missing="not asked"), datetime.now(UTC))
     assert all(f"drills/{name}.html" in text for name in kept)
-
-
-@pytest.mark.skipif(not OF_FORMAT_2.is_dir(), reason="the released files are not here")
-def test_drills_of_format_2_and_packs_of_format_4_are_read_whole() -> None:
-    files = [*OF_FORMAT_2.glob("reports/drills/*/summary.json")]
-    for file in files:
-        summary = DrillSummary.model_validate_json(file.read_bytes())
-        assert (summary.format, summary.reboot) == (2, None)
-        assert json.loads(summary.model_dump_json(by_alias=True)) == json.loads(file.read_text())
-    arguments = [f"{OF_FORMAT_2}/pack.zip", "--signers", f"{OF_FORMAT_2}/allowed_signers"]
-    result = CliRunner().invoke(blackstart, ["evidence", "verify", *arguments])
-    assert (len(files), result.exit_code) == (4, 0), result.output
 
 
 @pytest.fixture(params=RELEASED_TESTS)

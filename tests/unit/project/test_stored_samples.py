@@ -13,6 +13,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
+from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings import store
 from tests.support.paths import ROOT
 
@@ -45,6 +46,22 @@ def test_drills_keep_their_verdicts_and_the_pack_its_signature(sample):
     assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("sample", ["be501edc"], indirect=True)
+def test_drills_of_format_2_and_packs_of_format_4_are_read_whole(sample):
+    files = sorted(sample.glob("reports/drills/*/summary.json"))
+    assert len(files) == 4
+    for file in files:
+        stored = json.loads(file.read_text())
+        summary = DrillSummary.model_validate_json(file.read_bytes())
+        assert (summary.format, summary.reboot) == (2, None)
+        assert json.loads(summary.model_dump_json(by_alias=True)) == stored
+        assert read_directory(file.parent).unreadable == ()
+        assert write_files(file.parent).verdict == stored["verdict"]
+    assert "has no open faults" in run("recover", "--list", "--inventory", "site.yaml").output
+    assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
+
+
 @pytest.mark.parametrize("sample", ["bbe1dbf7"], indirect=True)
 def test_findings_derived_from_sentences_keep_their_ids(sample):
     stored = store.read(sample / "reports/findings/home.json")
@@ -54,7 +71,7 @@ def test_findings_derived_from_sentences_keep_their_ids(sample):
     assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
 
 
-@pytest.mark.parametrize("sample", ["524ef6c2", "c12a0586", "bbe1dbf7"], indirect=True)
+@pytest.mark.parametrize("sample", ["524ef6c2", "c12a0586", "bbe1dbf7", "be501edc"], indirect=True)
 def test_findings_and_host_states_are_read(sample):
     inventory = sample / "site.yaml"  # one sample's paths were shortened, which no version accepts
     inventory.write_text(inventory.read_text().replace("file:k", "file:/k"))
