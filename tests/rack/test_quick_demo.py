@@ -67,6 +67,18 @@ def test_planted_defect_is_caught(tmp_path):
     assert "boots no kernel" in (tmp_path / "reports/html/index.html").read_text()
 
 
+def test_container_starts_with_only_cgroup_v2_in_sys_fs_cgroup(tmp_path):
+    script = """
+        hierarchy=$(findmnt -nft cgroup2 -o TARGET)
+        [ "$hierarchy" = /sys/fs/cgroup ] || mount --bind "$hierarchy" /sys/fs/cgroup
+        exec "$@"
+    """
+    command = ["unshare", "--mount", "sh", "-ec", script, "sh", *BLACKSTART]
+    command += ["rack", "demo", "--quick", "--only=reboot"]
+    output = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=COLD_S)
+    assert "boots no kernel" in output
+
+
 def test_ctrl_c_stops_the_container(tmp_path):
     demo = start_reboot_drill(tmp_path)
     os.killpg(demo.pid, signal.SIGINT)

@@ -42,6 +42,8 @@ isolate() {
 # The image's own systemd-nspawn makes /sys and /proc/sys read-only, except for the container's
 # network settings. It grants neither CAP_SYS_MODULE nor CAP_SYS_TIME.
 boot() {
+    # mount(2) refuses to mount cgroup2 directly on top of itself, so cover the existing mount.
+    mount -t tmpfs cover /sys/fs/cgroup
     # Outside a cgroup namespace, this mount would change the computer's cgroup options.
     mount -t cgroup2 cgroup2 /sys/fs/cgroup
     libraries=$mounts/base/usr/lib/x86_64-linux-gnu
