@@ -69,14 +69,15 @@ def test_planted_defect_is_caught(tmp_path):
 
 def test_container_starts_with_only_cgroup_v2_in_sys_fs_cgroup(tmp_path):
     script = """
-        hierarchy=$(findmnt -nft cgroup2 -o TARGET)
-        [ "$hierarchy" = /sys/fs/cgroup ] || mount --bind "$hierarchy" /sys/fs/cgroup
-        exec "$@"
+        mount --bind "$(findmnt -nft cgroup2 -o TARGET)" "$0"
+        umount --lazy /sys/fs/cgroup
+        mount --move "$0" /sys/fs/cgroup
+        trap '"$@" down' EXIT
+        "$@" up --topology=quick
+        "$@" ssh pve1 systemd-detect-virt
     """
-    command = ["unshare", "--mount", "sh", "-ec", script, "sh", *BLACKSTART]
-    command += ["rack", "demo", "--quick", "--only=reboot"]
-    output = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=COLD_S)
-    assert "boots no kernel" in output
+    command = ["unshare", "--mount", "sh", "-ec", script, tmp_path, *BLACKSTART, "rack"]
+    assert "systemd-nspawn" in subprocess.check_output(command, text=True, timeout=COLD_S)
 
 
 def test_ctrl_c_stops_the_container(tmp_path):
