@@ -39,7 +39,7 @@ def isolated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host, "require_root", lambda: None)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
-    def stop_here(*_: object) -> None:
+    def stop_here(*_: object, **__: object) -> None:
         raise ReachedTheImageError
 
     monkeypatch.setattr(image, "ensure", stop_here)
@@ -178,13 +178,17 @@ def test_rack_build_creates_the_image_without_affecting_a_running_rack(
     controller: ProcessIdentity, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     built: list[object] = []
-    monkeypatch.setattr(image, "ensure", lambda _cache, _say, more: built.append(more))
+
+    def ensure(_cache, _say, packages, *, with_emulator):
+        built.append((packages, with_emulator))
+
+    monkeypatch.setattr(image, "ensure", ensure)
     running(controller)
     with lifecycle.lifecycle_lock():
         done = CliRunner().invoke(rack, ["build", "--topology", "libvirt"])
     assert done.exit_code == 0, done.output
     assert "is built and can be started" in done.output
-    assert built == [TOPOLOGIES["libvirt"].packages]
+    assert built == [(TOPOLOGIES["libvirt"].packages, True)]
     assert controller.is_running
 
 
