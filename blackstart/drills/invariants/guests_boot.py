@@ -1,8 +1,8 @@
 """The ``guests-boot`` invariant: every declared guest boots again, on any node, within its budget.
 
 Running is not enough: the guest's agent (QEMU) or init (LXC) must respond. If a guest's probe never
-failed although its hypervisor rebooted, the probe reached some other host, unless the guest
-was migrated.
+failed although its hypervisor rebooted, the probe missed the outage or reached some other host,
+unless the guest was migrated.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class GuestsBootInvariant:
         seen = check_recovery_budget(findings, evidence, subject("guest", name), guest.budget)
         has_migrated = bool(moved) or name in evidence.migrated_guests
         if seen and not (has_migrated or any(item.fell for item in seen)):
-            self._check_probe_missed_reboot(findings, evidence, was_on or guest.node)
+            self._check_probe_missed_reboot(findings, evidence, name, was_on or guest.node)
         recovery = describe_slowest_recovery(seen)
         return findings.judgement(f"the guest is running and has booted{moved}; {recovery}")
 
@@ -84,18 +84,21 @@ class GuestsBootInvariant:
         return f": {setting} is off, so its node does not start it; set {setting} {on}"
 
     def _check_probe_missed_reboot(
-        self, findings: TargetFindingCollector, evidence: DrillEvidence, node: str
+        self, findings: TargetFindingCollector, evidence: DrillEvidence, name: str, node: str
     ) -> None:
         before, after = evidence.before.hosts.get(node), evidence.after.hosts.get(node)
         was = findings.after(
             before.boot_id if before else None, f"the boot id of {node} before the fault"
         )
         now = findings.after(after.boot_id if after else None, f"the boot id of {node}")
-        if was is not None and now is not None and was != now:
-            findings.unproven(
-                f"{node} rebooted, but no probe of its guest failed, so the probe must have "
-                "reached another host"
-            )
+        if was is None or now is None or was == now:
+            return
+        guest = subject("guest", name)
+        if any(series.skipped for series in evidence.probe_series if series.subject == guest):
+            reason = "some probes were skipped, probably because this computer was overloaded"
+        else:
+            reason = "the probe must have reached another host"
+        findings.unproven(f"{node} rebooted, but no probe of its guest failed; {reason}")
 
 
 def guests_boot(node: str | None = None) -> GuestsBootInvariant:

@@ -152,8 +152,11 @@ UNKNOWN = {
     ),
     "never seen down under a reboot": (
         with_series(good(), series("guest/box")),
-        "a1 rebooted, but no probe of its guest failed, so the probe must have reached another "
-        "host",
+        "a1 rebooted, but no probe of its guest failed; the probe must have reached another host",
+    ),
+    "never seen down, probes skipped": (
+        with_series(good(), series("guest/box").model_copy(update={"skipped": 3})),
+        "a1 rebooted, but no probe of its guest failed; some probes were skipped",
     ),
     "never seen down, boot not read": (
         put(with_series(good(), series("guest/box")), "after", "hosts.a1.boot_id", lost()),
