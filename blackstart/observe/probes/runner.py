@@ -50,6 +50,8 @@ RETRY_PAUSES_S = (0.0, 1.0, 2.0)
 BEAT_S = 0.1
 STALL_S = 0.5
 """The heartbeat delay in seconds from which this machine counts as having been paused."""
+STALL_SHARE = 0.25
+"""The share of a probe's timeout that a pause must exceed before that timeout proves nothing."""
 
 
 @dataclass(slots=True)
@@ -66,6 +68,7 @@ class _ProbeWithSamples:
     asked: int = 0
     last_sent_at: float = -math.inf
     broken: str | None = None
+    stalled_at: float = -math.inf
     unsendable_at: float = -math.inf
     unsendable: str | None = None
     """Why requests cannot be sent at present. They leave a gap, and are tried again."""
@@ -152,7 +155,6 @@ class ProbeRunner:
         """The tasks of pending and just finished requests, each with its deadline."""
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended = asyncio.Event()
-        self._stalled_at = -math.inf
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._thread_main, name="probes", daemon=True)
 
@@ -319,8 +321,8 @@ class ProbeRunner:
         while True:
             due = loop.time() + BEAT_S
             await asyncio.sleep(BEAT_S)
-            if loop.time() - due > STALL_S:
-                self._stalled_at = self._clock.monotonic()
+            if (pause_s := loop.time() - due) > STALL_S:
+                self._record_pause(pause_s)
             now = loop.time()
             self._tasks = [each for each in self._tasks if not each[1].done()]
             for until, task in self._tasks:
@@ -444,7 +446,7 @@ class ProbeRunner:
         try:
             if isinstance(outcome, ProbeResult):
                 late = not outcome.ok and latency_s >= bound_s
-                if late and (track.unsendable_at >= at or await self._stalled_since(at)):
+                if late and (track.unsendable_at >= at or await self._stalled_since(track, at)):
                     self._count_as_skipped(track)
                 else:
                     sample = ProbeSample(
@@ -462,7 +464,7 @@ class ProbeRunner:
             elif isinstance(outcome, ProbeBroken):
                 trouble = str(outcome)
             elif isinstance(outcome, TimeoutError | asyncio.CancelledError):
-                if await self._stalled_since(at):
+                if await self._stalled_since(track, at):
                     self._count_as_skipped(track)
                 else:
                     trouble = f"the probe overran its own timeout of {bound_s:g} s"
@@ -471,10 +473,17 @@ class ProbeRunner:
         finally:
             self._finish_request(track, at, sample, trouble)
 
-    async def _stalled_since(self, at: float) -> bool:
+    def _record_pause(self, pause_s: float) -> None:
+        """Record a pause of this machine for each probe whose reply it may have hidden."""
+        now = self._clock.monotonic()
+        for track in self._tracks:
+            if pause_s > STALL_SHARE * track.probe.timeout_s:
+                track.stalled_at = now
+
+    async def _stalled_since(self, track: _ProbeWithSamples, at: float) -> bool:
         """Return whether this machine was paused after ``at``, so that a timeout proves nothing."""
         await asyncio.sleep(0)  # a late heartbeat is processed first
-        return self._stalled_at >= at
+        return track.stalled_at >= at
 
     def _count_as_skipped(self, track: _ProbeWithSamples) -> None:
         """Count a request as skipped, because its result says nothing about its target."""

@@ -218,6 +218,22 @@ def test_probe_that_raises_is_marked_as_broken_and_is_not_run_again(
     assert len(seen["quick"].samples) >= 8
 
 
+@pytest.mark.parametrize(("pause_s", "failures"), [(1.0, 1), (3.0, 0)])
+def test_only_a_pause_that_is_long_for_the_timeout_discards_a_failure(pause_s, failures):
+    requests, clock = count(), VirtualTime()
+
+    async def time_out_once():
+        if next(requests) != 5:
+            return ProbeResult(True)
+        clock.sleep(pause_s)
+        await asyncio.sleep(8.01 - pause_s)
+        return ProbeResult(False, "no reply")
+
+    probe = Scripted("slow", time_out_once, timeout_s=8.0)
+    (series,) = watch([probe], for_s=12.0, clock=clock).values()
+    assert sum(not sample.ok for sample in series.samples) == failures
+
+
 def test_pause_of_the_local_machine_leaves_a_sampling_gap_without_a_catch_up_burst() -> None:
     asked, clock = iter(range(1000)), VirtualTime()
 
