@@ -126,7 +126,7 @@ def test_a_missing_page_or_heading_is_a_broken_link(tmp_path: Path) -> None:
 def test_an_index_links_to_every_page() -> None:
     docs = (ROOT / "docs").resolve()
     linked = {file for index in docs.rglob("README.md") for file, _ in links(index)}
-    assert set(docs.rglob("*.md")) - linked == {docs / "README.md"}
+    assert set(docs.rglob("*.md")) - linked - {docs / "README.md"} == set()
 
 
 @pytest.mark.extended
