@@ -7,6 +7,10 @@ Without that variable, ``drivers.host_speed`` measures a factor for each host. C
 normal timeouts: the runners, the script sections and ``gather`` multiply them by
 ``timeout_factor``. The factors belong to the process, so that a drill can suspend them for all
 threads while its fault is active.
+
+A measured factor does not apply to recovery budgets, ``hold``, ``settle``, ``probing.timeout`` or
+``blackstart recover``. While no fault is active, ``blackstart halt`` takes effect only after the
+current read, which the factor can prolong.
 """
 
 from __future__ import annotations

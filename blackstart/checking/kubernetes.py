@@ -1,4 +1,8 @@
-"""Decide whether the pods on a host, or in its guests, could start again after a reboot."""
+"""Decide whether the pods on a host, or in its guests, could start again after a reboot.
+
+Databases are recognised by the names of their processes. One that runs on Java or Erlang is missed,
+so its data outside a volume is only a warning.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,9 @@
 Reads consist mostly of short processes, so the measure is the time that a host takes to start one.
 The host times this itself, which leaves out the network. No mount or service is involved, so a hung
 one cannot earn itself a longer timeout.
+
+Hosts are measured when blackstart connects, so one that becomes slow only during the run needs
+``BLACKSTART_SLOWNESS``.
 """
 
 from __future__ import annotations

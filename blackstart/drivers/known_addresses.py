@@ -2,6 +2,9 @@
 
 An old address may belong to another machine by now. So use this module only for connections that
 verify the peer under its name, by a host key or a certificate, and never for probes.
+
+The fallback applies to hosts on the command line, jump hosts, and the ``https://`` URLs of BMCs and
+MAAS.
 """
 
 from __future__ import annotations

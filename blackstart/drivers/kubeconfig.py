@@ -3,6 +3,8 @@
 Only the CA and the credentials are used. The servers' addresses come from the inventory, because
 ``k3s.yaml`` has 127.0.0.1 and a kubeconfig names only one of several servers. Credential plugins
 (``exec``) are rejected: they would run for every request, and may wait for user input.
+
+``insecure-skip-tls-verify``, ``proxy-url`` and ``tls-server-name`` are ignored.
 """
 
 from __future__ import annotations

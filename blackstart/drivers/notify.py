@@ -1,6 +1,8 @@
 """Send notifications through Apprise, and heartbeats to a monitoring service.
 
 Failed deliveries are returned, never raised, so that they cannot change the result of a run.
+
+A service with a size limit, such as SMS, gets only the start of a long message.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 No scenario or fixture runs and the site is not locked, so this is safe at any time. The guards get
 the plan that the scenario's latest drill has recorded, or else the fault and target of its test.
+
+The guards cover the inventory, consents, the maintenance window, attended passes, this computer's
+routes, open findings, open faults and halts. The scenario files and ``conftest.py`` are only
+imported, so the outlook cannot see a bug in a scenario, or a second fault that it injects.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Close each scenario's result after its teardown, and let pytest's reports agree with it."""
+"""Close each scenario's result after its teardown, and let pytest's reports agree with it.
+
+pytest reports the failed teardown of a shared fixture for the test that ran last, even if that test
+did not use the fixture. The result of the last scenario that used it is corrected too, everywhere
+except in the JUnit report.
+"""
 
 from __future__ import annotations
 

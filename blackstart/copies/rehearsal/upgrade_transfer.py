@@ -1,4 +1,8 @@
-"""Download the files of an upgrade, and transfer them to a copy."""
+"""Download the files of an upgrade, and transfer them to a copy.
+
+Files reach a virtual machine through its guest agent, 1 MiB at a time, so large images are slow to
+transfer.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Compare a twin with its host through ``hoststate``, and assign each loss to a check."""
+"""Compare a twin with its host through ``hoststate``, and assign each loss to a check.
+
+Automatic IPv6 addresses are not compared, because a twin has no IPv6 router. Units and Docker
+containers are compared only on a host with systemd.
+"""
 
 from __future__ import annotations
 

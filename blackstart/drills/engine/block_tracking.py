@@ -1,4 +1,7 @@
-"""Track how each ``drill.fault`` block of a test ended, and raise the drill's final error."""
+"""Track how each ``drill.fault`` block of a test ended, and raise the drill's final error.
+
+If a test catches a ``Refusal`` and passes through another drill, the refused target stays unproven.
+"""
 
 from __future__ import annotations
 

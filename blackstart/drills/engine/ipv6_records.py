@@ -1,6 +1,8 @@
 """Read the AAAA records of names that the inventory declares only with IPv4 addresses.
 
 Dual-stack clients prefer these records, so they must survive a fault although nobody listed them.
+
+Nothing is compared for a name whose query got no answer before the fault.
 """
 
 from __future__ import annotations

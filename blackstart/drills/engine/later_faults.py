@@ -1,4 +1,7 @@
-"""Find out from a scenario's source whether an error may have kept it from a further fault."""
+"""Find out from a scenario's source whether an error may have kept it from a further fault.
+
+The analysis can miss an indirect call, such as a callback.
+"""
 
 from __future__ import annotations
 

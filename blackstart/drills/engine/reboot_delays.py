@@ -2,6 +2,9 @@
 
 Proxmox VE reports OK for a guest that it had to kill, so a forced stop is recognised by its
 duration. libvirt-guests logs no such result either: it omits the guest's line of completion.
+
+Forced stops are not recognised for HA guests, for Incus, or if libvirt-guests logs translated
+messages.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ Restart policies do not help then; only a host that applies its Compose definiti
 A guest is also stopped hard, and has its next boot to do that (``guest_stop``). A node has no
 hypervisor to start it again, so it stays up: Docker and the units that deploy the projects at boot
 are restarted instead.
+
+A service that deploys a project through a script is not recognised. It restarts with Docker only if
+it has ``Requires=docker.service`` or ``PartOf=docker.service``.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ A hard ``qm stop`` can make Docker lose all containers while their data survives
 do not help then; only a site that applies its Compose definitions at boot recovers. So the drill
 waits for the *site* to redeploy. If it does not, the drill fails and prints the command, and only
 ``blackstart recover`` redeploys.
+
+If the guest's ID has passed to a guest with another MAC address, nothing is stopped or started, and
+the fault stays open.
 """
 
 from __future__ import annotations

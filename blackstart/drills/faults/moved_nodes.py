@@ -1,4 +1,8 @@
-"""Tell a node that has booted with another address from one that has not booted."""
+"""Tell a node that has booted with another address from one that has not booted.
+
+The drill names the node's new address if it finds a new lease. The fault stays open until the node
+responds at its declared address.
+"""
 
 from __future__ import annotations
 

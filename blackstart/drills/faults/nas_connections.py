@@ -1,6 +1,10 @@
 """Find the clients of a NAS in its table of connections, and confirm a fault there.
 
 This covers the clients that have no declared mount, such as Kubernetes nodes without a login.
+
+The table has only the established TCP connections in the server's own network namespace. It
+therefore misses NFSv3 clients that have been idle for five minutes, UDP clients, and the clients of
+a server in a container with its own network.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 The uplink is the NIC or bond that carries the node's address, so guests on its bridge are affected
 too. nftables drops incoming packets and leaves the queues alone. netem (tc-netem(8)) acts on
 outgoing packets; it is used for a delay, or if nftables cannot drop.
+
+A fault that needs netem is refused if the interface has a qdisc other than the kernel's default.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 A service also runs jobs and on-demand workers, which nothing replaces when they are killed. Only a
 process that has run since its service started is certain to belong to it.
+
+A process that started over two minutes after its service may be a one-off job, so its absence is
+only unproven.
 """
 
 from __future__ import annotations

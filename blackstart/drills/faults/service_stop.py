@@ -3,6 +3,8 @@
 ``Restart=`` does not undo an explicit stop (systemd.service(5)), but other programs may: MAAS
 starts its DNS server again within seconds. So the unit is held down, and at the end the fault
 checks that it has stayed down.
+
+If the unit cannot be held down and a supervisor starts it again, the drill is unproven.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Every call has a daemon thread, and its ssh commands use a connection of the workload's own. A call
 that hangs therefore delays neither the drill, nor another workload, nor the exit.
+
+While 16 calls of a workload hang (``MAX_PENDING``), it makes no further call, and counts as down.
 """
 
 from __future__ import annotations

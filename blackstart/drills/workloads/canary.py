@@ -2,6 +2,13 @@
 
 The controller requests every write and keeps the acknowledgements, so nothing is written once it
 is gone, and a host that dies has still made its earlier writes.
+
+At one write a second, a canary reaches ``MAX_FILES`` after 83 minutes. A write that blocks for 15 s
+is killed, and counts as failed. The writer exits when its ssh connection closes, or after 60 s
+without a request. Its files have mode 0644, but a default ACL or a share's own rules can still keep
+another user's backup from reading them.
+
+A canary has no replica that could lag, so its first successful read after a fault is final.
 """
 
 from __future__ import annotations

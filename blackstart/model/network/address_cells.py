@@ -1,4 +1,7 @@
-"""Build the address book's cells for reservations, host entries and leases."""
+"""Build the address book's cells for reservations, host entries and leases.
+
+A DHCP host entry that matches by host name or client identifier is not judged.
+"""
 
 from __future__ import annotations
 

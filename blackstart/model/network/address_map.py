@@ -1,4 +1,8 @@
-"""Map addresses and names to a site's machines, for discovery, checks, guards and comparisons."""
+"""Map addresses and names to a site's machines, for discovery, checks, guards and comparisons.
+
+The owner of an address is taken from the inventory, the hosts and guest agents, the guests'
+configurations or the neighbour tables, in that order.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Find the NIC that has a node's declared address. The inventory declares no MAC for a node."""
+"""Find the NIC that has a node's declared address. The inventory declares no MAC for a node.
+
+An address counts as leased if it has a lifetime. BusyBox's DHCP client sets none, so its addresses
+count as static.
+"""
 
 from __future__ import annotations
 

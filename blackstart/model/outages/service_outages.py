@@ -1,4 +1,8 @@
-"""The outage of each compared service, as drills and observed reboots record it."""
+"""The outage of each compared service, as drills and observed reboots record it.
+
+An undeclared service that returns after its host's ``boot_budget``, but before the wait ends, is
+only a warning. If a slow reboot delayed it, it is part of that reboot's failure.
+"""
 
 from typing import Literal
 

@@ -1,6 +1,8 @@
 """The clients of a NAS that have no declared mount.
 
 A blast radius lists each as ``shares/HOST``, which stands for whatever that host mounts.
+
+The outage of the NAS does not count against the budgets of such a host's services and guests.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Fixes that start containers, and set their restart policies."""
+"""Fixes that start containers, and set their restart policies.
+
+A running Compose job looks like a service, and a restart policy would repeat it.
+"""
 
 from __future__ import annotations
 

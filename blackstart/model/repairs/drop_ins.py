@@ -1,4 +1,9 @@
-"""Fixes that add a drop-in to a systemd unit."""
+"""Fixes that add a drop-in to a systemd unit.
+
+A service that is ordered after a mount still starts if the disk is absent, and then sees an empty
+directory. A retry does not help after an exit status that is listed in
+``RestartPreventExitStatus=``; the drop-in clears that list only for ``ssh.service``.
+"""
 
 from __future__ import annotations
 

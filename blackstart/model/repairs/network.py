@@ -2,6 +2,8 @@
 
 No command reactivates a profile, which would interrupt the login and apply other pending changes.
 A lost setting is applied before it is saved, so that one which the kernel rejects is not saved.
+
+``nmcli connection modify`` also saves any temporary changes that the profile already has.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Fixes for the storage, backups, high availability and quorum of Proxmox VE."""
+"""Fixes for the storage, backups, high availability and quorum of Proxmox VE.
+
+Proxmox VE refuses to replace the EFI disk of a protected guest.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Fixes that start and enable systemd units."""
+"""Fixes that start and enable systemd units.
+
+A service counts as ordinary by its name, its commands and its ordering. Nested scripts and
+``Conflicts=`` are not evaluated. Enabling a unit does not help if no boot reaches the target that
+wants it.
+"""
 
 from __future__ import annotations
 

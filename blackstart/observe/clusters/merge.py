@@ -1,4 +1,8 @@
-"""Combine the views of a site's machines into its clusters. This is pure."""
+"""Combine the views of a site's machines into its clusters. This is pure.
+
+A member that cannot be read is judged by the reports of its peers. Those can be out of date: a
+database's primary may list a dead replica for another minute.
+"""
 
 from __future__ import annotations
 

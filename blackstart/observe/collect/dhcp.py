@@ -2,6 +2,8 @@
 
 Both are read in one round trip, from the first location that exists: that of the MAAS snap, of
 MAAS' packages, or of Debian's isc-dhcp-server. Keys in the configuration do not leave the guest.
+
+A ``dhcpd.conf`` of more than 3 MiB is not read.
 """
 
 from __future__ import annotations

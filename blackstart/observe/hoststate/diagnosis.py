@@ -2,6 +2,9 @@
 
 A subject sees only its own part of the state. The rules here also use the other parts, the log and
 the checks that failed before the boot.
+
+Inside a guest without an ssh login, port conflicts, late providers and missing directories are not
+diagnosed.
 """
 
 from __future__ import annotations

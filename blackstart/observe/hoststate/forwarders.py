@@ -1,4 +1,8 @@
-"""Compare the forwarders of each DNS server on a host."""
+"""Compare the forwarders of each DNS server on a host.
+
+Only a server's first three general forwarders are compared, and only those that use plain DNS on
+port 53 of another machine.
+"""
 
 from __future__ import annotations
 

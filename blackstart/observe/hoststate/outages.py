@@ -3,6 +3,11 @@
 A service is back at its start, as its host recorded it. If a read found it running but not yet
 working, it came back between that read and the next. Hosts report only ages, which are subtracted
 from this computer's monotonic clock, so a host's time of day does not matter.
+
+A container is the exception: its start is recorded as a time of day, so it is not timed if the
+clock was set afterwards. A service that restarts regularly by itself is timed only if the fault
+stopped or killed it, and it has restarted at most once since. ``verify --after`` has a recovery
+time for a pod only if the pod has a readiness probe, or if a read saw it fail.
 """
 
 from __future__ import annotations

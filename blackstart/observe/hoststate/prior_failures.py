@@ -2,6 +2,15 @@
 
 A comparison ignores them, because they cannot be lost. The rows name them, so that a count such as
 "3 of 3" does not hide them. What the owner has switched off is not listed.
+
+A guest is listed if it is stopped or paused although it should start at boot, or if the HA manager
+has given up on it. A DNS client is listed if it resolved nothing, and a DNS server if it answered
+only ``SERVFAIL``. A container or enabled service is listed if it had failed, kept restarting, or
+answered only with HTTP 502 to 504. So are an unhealthy container and a Kubernetes workload without
+a ready pod.
+
+The listed storage failures are an unreadable share, a file system that refused writes, and a failed
+mount unit.
 """
 
 from __future__ import annotations

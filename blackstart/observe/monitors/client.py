@@ -1,4 +1,8 @@
-"""Send requests to one monitor, from its machine or from this computer."""
+"""Send requests to one monitor, from its machine or from this computer.
+
+``RESOLVE_S`` is enough to resolve 70 names that the inventory lacks. Targets with further such
+names are assigned to no machine, so they can only cause a warning.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Read Prometheus: its targets, probes, rules and alerts, in a fixed number of requests."""
+"""Read Prometheus: its targets, probes, rules and alerts, in a fixed number of requests.
+
+If relabelling drops or renames ``probe_success``, only the scrape of the prober is judged, and not
+the result of its probe.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Resolve the names in ``units:``, and decide which services ``all`` stands for."""
+"""Resolve the names in ``units:``, and decide which services ``all`` stands for.
+
+``all`` does not select a privileged Docker container, or a container that a unit runs. It does
+allow such a container to go down together with another service.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Find what goes down with a service, and whether an undo could bring that back."""
+"""Find what goes down with a service, and whether an undo could bring that back.
+
+A container that is deleted when it stops (``--rm``) cannot be brought back, unless a unit runs it.
+A unit may therefore recreate its own Podman container.
+"""
 
 from __future__ import annotations
 

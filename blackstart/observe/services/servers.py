@@ -1,4 +1,8 @@
-"""Find the unit, container or pod that answers DNS or DHCP requests at an address."""
+"""Find the unit, container or pod that answers DNS or DHCP requests at an address.
+
+The search does not notice if an eBPF program forwards a request elsewhere. A DHCP server that uses
+a raw socket is found only if it also listens on UDP port 67.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,10 @@
 
 A new process gives the suite its own ini file, ``conftest.py`` and plugins, and no state survives
 from the previous run. The processes exchange lines of JSON over a socket pair.
+
+A command may take 2 minutes and print 8 MiB, and a run may take 15 minutes. ``BLACKSTART_SLOWNESS``
+multiplies both timeouts. ``PYTEST_ADDOPTS`` is ignored, as are ``-x``, ``-n``, ``--pdb``,
+``--alluredir`` and ``--junitxml`` in the suite's settings (see ``child.OVERRIDES``).
 """
 
 from __future__ import annotations

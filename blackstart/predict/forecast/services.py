@@ -1,4 +1,7 @@
-"""Forecast when a host's undeclared services are back, from its last observed reboot."""
+"""Forecast when a host's undeclared services are back, from its last observed reboot.
+
+The forecast for ``services/HOST`` does not follow a start order that has changed since that reboot.
+"""
 
 from __future__ import annotations
 

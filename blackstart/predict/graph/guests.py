@@ -1,4 +1,8 @@
-"""Add guests to the boot graph: their start order, storage and DHCP dependencies."""
+"""Add guests to the boot graph: their start order, storage and DHCP dependencies.
+
+A guest's mounts are taken from the inventory. The graph cannot tell whether a virtual machine
+without cloud-init uses DHCP.
+"""
 
 from __future__ import annotations
 

@@ -7,6 +7,8 @@ programs can, and phase 1 as late.
 
 A UPS server and file shares are available while their machine runs, and disappear when it begins to
 stop. A client unmounts at the very end of its shutdown. Switches work as soon as they have power.
+
+The self-tests of a UPS are not simulated.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Save each host's state before an upgrade, unless an earlier one is the better baseline."""
+"""Save each host's state before an upgrade, unless an earlier one is the better baseline.
+
+An earlier state that has been kept is finally moved to ``HOST.json.previous``.
+"""
 
 from __future__ import annotations
 

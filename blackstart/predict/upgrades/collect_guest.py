@@ -2,6 +2,9 @@
 
 Packages come from the guest's apt, using its current lists. Images come from the registries, which
 are queried from this computer.
+
+With containerd's image store, a locally built image cannot be told from a pulled one. Its service
+needs ``pull_policy: never`` or a ``build:`` key to be skipped.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Remember the hosts' twins, and find each host's last tested boot."""
+"""Remember the hosts' twins, and find each host's last tested boot.
+
+The changes since a test are found from file times. That misses deleted units, most other files in
+``/etc``, and the images of rootless containers. A twin drill does not count as a tested boot.
+"""
 
 from __future__ import annotations
 

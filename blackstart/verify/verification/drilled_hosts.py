@@ -1,4 +1,8 @@
-"""Add what a real drill saw of a host to that host's memory: its last read, and its boot."""
+"""Add what a real drill saw of a host to that host's memory: its last read, and its boot.
+
+``verify`` keeps a drill's verdict on a boot. It changes only if an unreadable part becomes
+readable, or if a service crashes within 30 minutes of the boot.
+"""
 
 from __future__ import annotations
 

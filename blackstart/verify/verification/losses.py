@@ -1,4 +1,8 @@
-"""Decide which differences from a stored state belong to a reboot, and report them as findings."""
+"""Decide which differences from a stored state belong to a reboot, and report them as findings.
+
+Only units, Docker containers and guests must stay up until ``CONFIRM_AFTER``. Ports, responses and
+programs outside units are not confirmed in this way.
+"""
 
 from __future__ import annotations
 

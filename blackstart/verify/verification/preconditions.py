@@ -2,6 +2,9 @@
 
 Their findings describe one moment, so only that run has them: the site's record, its status and the
 watch do not.
+
+Unlike a drill, ``verify --before`` passes if it cannot read the running jobs, the storage or the
+UPS of a host that the reboot does not affect.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Read which boot a host is in, how the previous one ended, and what the owner had stopped."""
+"""Read which boot a host is in, how the previous one ended, and what the owner had stopped.
+
+Recognising a Docker container that was removed before the shutdown needs a persistent journal, and
+a file system that records creation times. It does not work for Podman.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 ``verify``, the watch, twins and drills all add theirs to a ``SiteStateStore``, as
 ``VerifyEvidence``.
+
+The failure of a host's twin is reported both with and without an inventory, provided that both use
+the same name, address and ssh port for the host.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Perform one run of ``verify``: read the site, update its record, and decide."""
+"""Perform one run of ``verify``: read the site, update its record, and decide.
+
+With ``--no-state`` and without an inventory, a run also ignores the failures of earlier runs.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 ``observer.pl`` attributes packets by control group, so all services can start together. It cannot
 show who followed a path, and it may not run at all. Then a service is started once more, alone.
+
+The observer needs Perl, cgroup v2 and BPF in the twin. Without them, all traffic during a service's
+restart counts as that service's own.
 """
 
 from __future__ import annotations

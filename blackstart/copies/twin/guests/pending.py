@@ -2,6 +2,8 @@
 
 A twin replaces the processor, and drops passed-through devices and network filters. The running
 machine proves such a setting only if it has that setting too.
+
+On Proxmox VE, only pending changes are seen, and not direct edits of the guest's file.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Compare a delayed boot with an ordinary one, and name the consumers that did not recover."""
+"""Compare a delayed boot with an ordinary one, and name the consumers that did not recover.
+
+A service that keeps running and only logs a new error is a possible race. That blocks nothing, and
+closes no earlier finding.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """Decide the next boot from the results so far: cover all pairs, trace losses, and try fixes.
 
 One boot can do all three, for different consumers. Nothing here reads a twin or a clock.
+
+If no drop-in can fix a race, as between two containers, its consumer is not tested against further
+providers.
 """
 
 from __future__ import annotations

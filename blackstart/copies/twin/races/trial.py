@@ -1,4 +1,8 @@
-"""Reboot a running twin once for each round that the search asks for."""
+"""Reboot a running twin once for each round that the search asks for.
+
+A test has at most 24 delayed boots (``search.MOST_ROUNDS``). They share one copy of the disks, so
+damage from one boot can make later ones unproven.
+"""
 
 from __future__ import annotations
 

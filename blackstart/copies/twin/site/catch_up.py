@@ -3,6 +3,9 @@
 A drill needs a healthy site to begin with, and a first boot loses whatever would not survive a cold
 start. So whatever runs on the real site and not on its twin is started by hand, as the owner once
 did; the drills then show whether it returns. What cannot be started is reported with its cause.
+
+Unlike ``verify --twin``, the diagnosis blames every failed name lookup on the missing internet,
+even for a mistyped name. It also does not use earlier twins as evidence.
 """
 
 from __future__ import annotations

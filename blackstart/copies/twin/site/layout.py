@@ -2,6 +2,8 @@
 
 This computer joins every network of the twins. It takes the address that the real hosts see it at,
 so that their firewalls treat it alike, and those of routers and name servers without a twin.
+
+A subnet that has only guests is assumed to be a /24 or a /64, with its router at the first address.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Budgets count from the fault. The drill waits longer by the time that a slow shutdown or boot took,
 so that it can tell what is late from what is lost.
+
+A shutdown is slow if a guest was stopped by force, or if it took a fifth of the node's
+``boot_budget``. A boot is slow if it took half of that budget.
 """
 
 from __future__ import annotations

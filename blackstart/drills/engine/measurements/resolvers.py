@@ -1,6 +1,8 @@
 """Probe the site's undeclared resolvers during a drill, to measure for how long DNS is away.
 
 A resolver that does not answer this computer before the fault is left to the hosts' lookups.
+
+A resolver behind a jump host is not timed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Silence a drill's machines in Alertmanager, if the inventory asks for that."""
+"""Silence a drill's machines in Alertmanager, if the inventory asks for that.
+
+A silence that nothing ends expires after the fault's planned duration, plus the scenario's budget,
+plus five minutes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Cut a host and its containers off from the internet, or a guest at its hypervisor."""
+"""Cut a host and its containers off from the internet, or a guest at its hypervisor.
+
+A cut at the hypervisor needs a Linux bridge. With Open vSwitch, macvtap or a passed-through NIC,
+the rules see no packet, and the drill is unproven.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The nftables tables that drop the packets between a machine and the internet (nft(8))."""
+"""The nftables tables that drop the packets between a machine and the internet (nft(8)).
+
+Sending a UDP datagram from a host that drops its own packets fails at once, whereas a real outage
+may make a program wait.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Check the services of a plan just before its fault, and again before the undo starts them."""
+"""Check the services of a plan just before its fault, and again before the undo starts them.
+
+A drill that stops a service fails if that service starts only at the undo's second attempt.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Extend a fault's plan and undo to everything that goes down with its target."""
+"""Extend a fault's plan and undo to everything that goes down with its target.
+
+When a stop ends, the drill also starts each dependent service that a socket would start on the next
+request.
+"""
 
 from __future__ import annotations
 

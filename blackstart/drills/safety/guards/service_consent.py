@@ -1,4 +1,7 @@
-"""The part of the guard ``consent`` that judges the units and containers which a plan breaks."""
+"""The part of the guard ``consent`` that judges the units and containers which a plan breaks.
+
+A simulation cannot read a host's services, so it checks only the names in its plan.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ Each member is queried on its own machine, at endpoints that need neither a pass
 ``/members`` on the peer port, and ``/metrics``, ``/health`` and ``/debug/vars``. It judges its
 peers by its connections to them, and by whether their ``/version`` times out. One machine is
 therefore enough to see the whole cluster.
+
+Certificates are verified if ``trusted-ca-file`` or ``peer-trusted-ca-file`` can be read. A rejected
+certificate is reported as a gap.
 """
 
 from __future__ import annotations

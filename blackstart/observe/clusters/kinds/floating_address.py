@@ -2,6 +2,9 @@
 
 A VRRP master hears nothing from its backups, so the members are the hosts that have the address in
 their configuration.
+
+Passwords are not compared, so a changed one shows only as a split brain. A weighted interface, file
+or process that was already down when keepalived started can be missed.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Only a control plane node can read the status. Any other node reports itself as unknown, and cannot
 tell to which installation it belongs, so all installations of a site form one cluster. Replicas are
 never compared by name, because a rebuild may replace them.
+
+An erasure-coded volume has no replicas, so it never blocks a reboot.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Device names can change at a boot. An array is therefore known by its UUID, or without udev by its
 level and size, and a disk by its slot.
+
+A resync is awaited. If it outlasts the budget, the result is unproven.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """The replication of Redis and Valkey, and the quorum of their Sentinels.
 
 Formats: the commands INFO, SENTINEL MASTER and SENTINEL SENTINELS.
+
+The reads of a host's servers share one timeout, so a few that hang can leave the rest unproven.
 """
 
 from __future__ import annotations

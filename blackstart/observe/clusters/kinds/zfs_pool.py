@@ -2,6 +2,9 @@
 
 Only a pool that is damaged or being scanned lists its disks, so its one member is the root vdev.
 Device names can change at a boot, so damaged disks are compared by their number.
+
+Cache disks and spares are not compared. The resilver of an ``ONLINE`` pool is seen only once it has
+begun to copy data.
 """
 
 from __future__ import annotations

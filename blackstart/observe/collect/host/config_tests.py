@@ -1,4 +1,10 @@
-"""Run the configuration test of each active service, such as ``nginx -t``."""
+"""Run the configuration test of each active service, such as ``nginx -t``.
+
+Each test may take 12 s, and none starts after the first 25 s. If lookups are allowed, the host's
+sshd, BIND, Unbound, chrony, WireGuard and firewall are tested without the seccomp filter, because
+their tests can only look up names. The guard before a MAAS drill always allows DNS lookups,
+whatever ``compare:`` says.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 The tests are those of ``config_tests.sh``; ``container_sandbox.py`` and ``syscall_supervisor.py``
 confine them.
+
+A container's entrypoint is not run, so a file that it generates is tested as it is now.
+``pg_hba.conf``, and the certificates of Redis and Mosquitto, are checked only outside containers.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Transfer a host's configuration files in one section, with line numbers for evidence.
 
 A marker ends each line, so that a carriage return is visible. Possible secrets stay on the host.
+
+A file with more than 3,000 lines makes the checks that need it unproven. A server's configuration
+may have a million lines if the host has awk.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 The host replays the plain ``nft``, ``iptables`` and ``ipset`` commands of its boot units in an
 empty network namespace. Scripts are never executed, so a relevant one makes a result uncertain.
+
+The replay assumes that the physical NICs already exist when the rules load.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 The search starts at units, cron's ``@reboot`` and the daemons' own files, and follows each script
 or configuration that these name, wherever it is. A file counts if its daemon starts at boot.
+
+A boot script that loads firewall rules or WireGuard peers from a file is assumed to restore all of
+them.
 """
 
 from __future__ import annotations

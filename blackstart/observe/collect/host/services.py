@@ -1,6 +1,9 @@
 """Read what active services need, whether systemd accepts their units, and what has changed.
 
 Formats: systemd.exec(5), ldd(1), and the messages of ``systemd-analyze verify``.
+
+The reads of all services' programs share one timeout, so a few that hang can leave the rest
+unproven.
 """
 
 from __future__ import annotations

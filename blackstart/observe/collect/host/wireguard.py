@@ -1,6 +1,9 @@
 """Compare the live WireGuard peers with the files of wg-quick, networkd and NetworkManager.
 
 An interface that has no such file belongs to a program with its own storage, such as NetBird.
+
+An interface with ``SaveConfig`` counts as saved, although wg-quick saves it only at a clean
+shutdown.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Watch the write counters of services for a few seconds, to find those that write steadily."""
+"""Watch the write counters of services for a few seconds, to find those that write steadily.
+
+A service that stops its work is missed if it only listens, writes in bursts, or only sends to
+sockets or changes mapped files. It is also missed if it keeps making other write calls, as for a
+log.
+"""
 
 from __future__ import annotations
 

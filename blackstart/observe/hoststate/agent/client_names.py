@@ -1,4 +1,7 @@
-"""Read a client's resolver settings, and look up names as its C library would."""
+"""Read a client's resolver settings, and look up names as its C library would.
+
+Lookups in containers follow the rules of glibc, even if the image has another C library.
+"""
 
 from __future__ import annotations
 

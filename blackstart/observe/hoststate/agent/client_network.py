@@ -1,4 +1,8 @@
-"""Look up routes, and send echo requests and DNS queries, from a client's network namespace."""
+"""Look up routes, and send echo requests and DNS queries, from a client's network namespace.
+
+Routes are looked up as root and without a firewall mark, so rules for other users or for marked
+packets do not apply.
+"""
 
 from __future__ import annotations
 

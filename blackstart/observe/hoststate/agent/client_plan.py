@@ -1,4 +1,8 @@
-"""Group the clients of a host, and choose the names and peers that each group is tested with."""
+"""Group the clients of a host, and choose the names and peers that each group is tested with.
+
+The queries to each resolver are rate-limited. With more than about 20 container networks behind one
+resolver, some lookups are not sent, and are listed as not compared.
+"""
 
 from __future__ import annotations
 

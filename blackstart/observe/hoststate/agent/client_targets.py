@@ -1,4 +1,7 @@
-"""Find the names and addresses that a host and its containers already use."""
+"""Find the names and addresses that a host and its containers already use.
+
+Names and peers are taken from at most 16 files of each service, and never from a database.
+"""
 
 from __future__ import annotations
 

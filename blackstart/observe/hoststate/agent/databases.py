@@ -1,4 +1,7 @@
-"""Measure the databases of PostgreSQL, MySQL, MariaDB and Redis, without any credentials."""
+"""Measure the databases of PostgreSQL, MySQL, MariaDB and Redis, without any credentials.
+
+The rows of MySQL and MariaDB are estimated only if the server has fewer than 1,000 tables.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Find the directories that a service or container uses, and read them as it sees them."""
+"""Find the directories that a service or container uses, and read them as it sees them.
+
+The files of a directory are not counted if its path has a word such as ``cache``, ``temp``, ``log``
+or ``queue`` (see ``walk.SCRATCH``). In a network mount, only the top level is counted, and only if
+root can list it.
+"""
 
 from __future__ import annotations
 

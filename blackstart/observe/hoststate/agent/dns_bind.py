@@ -1,4 +1,8 @@
-"""Read the effective configuration of BIND, following its includes."""
+"""Read the effective configuration of BIND, following its includes.
+
+Zones that were added with ``rndc addzone``, or that come from a catalogue zone or a database, are
+not found.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Define what is read from a DNS server's configuration, and read its files within limits."""
+"""Define what is read from a DNS server's configuration, and read its files within limits.
+
+Only the first 256 KiB of each configuration or zone file are read.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Read the effective configuration of CoreDNS, following its imports."""
+"""Read the effective configuration of CoreDNS, following its imports.
+
+The zones of the ``auto`` plugin are not found.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Choose the queries for a DNS server: each zone's SOA, a sample of its records, and the root."""
+"""Choose the queries for a DNS server: each zone's SOA, a sample of its records, and the root.
+
+The sample of a dynamic zone omits the names that a DHCP server has marked as its own, and those in
+MAAS's dynamic ranges.
+"""
 
 from __future__ import annotations
 

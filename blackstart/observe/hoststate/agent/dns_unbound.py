@@ -1,4 +1,8 @@
-"""Read the effective configuration of Unbound, following its includes."""
+"""Read the effective configuration of Unbound, following its includes.
+
+The data of the running server is listed too, but only up to 5,000 lines, because Unbound answers no
+query during a listing.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Find the files that were written to the local disk below a mount point."""
+"""Find the files that were written to the local disk below a mount point.
+
+The search covers at most 200 directories below each mount point.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Count the files of one directory, within fixed limits."""
+"""Count the files of one directory, within fixed limits.
+
+Only the first 1,000 entries below a directory are counted.
+"""
 
 from __future__ import annotations
 

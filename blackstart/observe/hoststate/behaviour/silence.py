@@ -1,4 +1,9 @@
-"""Find a service that was seen to write steadily, and has stopped since a fault or a reboot."""
+"""Find a service that was seen to write steadily, and has stopped since a fault or a reboot.
+
+The comparison waits up to 60 s for the service to resume, even if ``hold`` is shorter. There is no
+warning if the service has fewer clients than before, if the earlier state is over an hour old, or
+in twins and rehearsals.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 A copy has its own settings, routes and firewall. Of the other machines it has only a gateway, which
 answers echo requests, offers the host's present lease, and replays the host's DNS replies.
+
+A lookup that fails with unchanged settings, as through a recursive or validating resolver, is not
+compared. Neither are the routes over an interface that the copy lacks, such as Wi-Fi or a VPN.
 """
 
 from __future__ import annotations

@@ -1,4 +1,13 @@
-"""Compare a client's lookups, and the replies of each of its resolvers."""
+"""Compare a client's lookups, and the replies of each of its resolvers.
+
+If another machine's name has become unknown and the earlier state is over an hour old, that is only
+a warning, because its lease may have ended. If the package mirror accepts a connection, the
+internet works. It is then a loss if a resolver of the site or of a VPN, such as MagicDNS, no longer
+resolves the mirror's name.
+
+A resolver that answers nothing while the internet is down, not even for ``localhost``, counts as
+lost.
+"""
 
 from __future__ import annotations
 

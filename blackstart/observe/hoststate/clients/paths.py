@@ -1,4 +1,8 @@
-"""Compare the routes that the kernel chooses for a client, whether they work, and their MTUs."""
+"""Compare the routes that the kernel chooses for a client, whether they work, and their MTUs.
+
+The path to the internet is looked up for one placeholder address, so the paths to single internet
+addresses are not compared. IPv6 default routes are compared, but not tested.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Check that the same service still serves each network on each of the host's ports."""
+"""Check that the same service still serves each network on each of the host's ports.
+
+The interfaces that a server binds inside a container are not compared.
+"""
 
 from __future__ import annotations
 

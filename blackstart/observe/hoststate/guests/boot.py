@@ -2,6 +2,9 @@
 
 No single counter proves a boot: a PXE loop sends frames, and an initramfs has read the disk. So a
 machine has booted if it shows an operating system, and every sign that it showed before.
+
+A reply at any address of the machine's NICs counts as a sign, so this test does not detect that its
+address has changed.
 """
 
 from __future__ import annotations

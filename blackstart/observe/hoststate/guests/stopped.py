@@ -1,4 +1,8 @@
-"""Judge a guest that no longer runs, or that has moved to a host that was not read."""
+"""Judge a guest that no longer runs, or that has moved to a host that was not read.
+
+If a moved guest's new node does not respond, the guest is unproven. If that node has no ssh login,
+``verify --after`` is unproven, and a drill lists the guest as not compared.
+"""
 
 from __future__ import annotations
 

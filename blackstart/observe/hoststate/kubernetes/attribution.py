@@ -2,6 +2,8 @@
 
 A container that has moved or was removed on purpose has lost nothing, and what a broken workload
 has lost follows from that.
+
+The files, connections and logs of DaemonSets and static pods in system namespaces are not compared.
 """
 
 from __future__ import annotations

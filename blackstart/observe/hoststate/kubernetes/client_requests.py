@@ -1,4 +1,8 @@
-"""Request a cluster's Ingresses and published Services from this computer, as its clients do."""
+"""Request a cluster's Ingresses and published Services from this computer, as its clients do.
+
+After three refusals, such as 401 or 403, no new request is sent, so that this computer is not
+banned.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The answers of identified listeners, and the SMB shares and NFS exports."""
+"""The answers of identified listeners, and the SMB shares and NFS exports.
+
+A new error message in a web page is a loss if the page is under 1 KiB or has shrunk to less than
+half its size. In a longer page it is only a warning.
+"""
 
 from __future__ import annotations
 

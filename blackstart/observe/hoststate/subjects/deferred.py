@@ -1,4 +1,7 @@
-"""What the jobs of timers, sockets, path units and cron need to start."""
+"""What the jobs of timers, sockets, path units and cron need to start.
+
+Deleting a cron job is not a loss.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The firewall and NAT rules. Filter rules are compared by their effect on the host's ports."""
+"""The firewall and NAT rules. Filter rules are compared by their effect on the host's ports.
+
+If the firewall now drops forwarded packets, but exempts every network with NAT, that is only a
+warning. A routed VPN without NAT would still be blocked.
+"""
 
 from __future__ import annotations
 

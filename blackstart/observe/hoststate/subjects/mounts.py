@@ -1,4 +1,7 @@
-"""The mounted file systems, with their sources."""
+"""The mounted file systems, with their sources.
+
+Swap space is not compared.
+"""
 
 from __future__ import annotations
 

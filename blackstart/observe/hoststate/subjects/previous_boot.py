@@ -1,4 +1,8 @@
-"""What the previous boot leaves to the next one: killed services and jobs, and edited files."""
+"""What the previous boot leaves to the next one: killed services and jobs, and edited files.
+
+If a crash or power loss interrupts the job of a systemd timer, blackstart warns, but does not
+restart the job. Finding such a job needs a persistent journal, and does not cover cron.
+"""
 
 from __future__ import annotations
 

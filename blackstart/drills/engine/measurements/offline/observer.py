@@ -1,4 +1,8 @@
-"""Read the site during an outage of the internet, until everything local works."""
+"""Read the site during an outage of the internet, until everything local works.
+
+Docker waits up to a minute before it restarts a failed container, so a shorter budget can report a
+restart loop.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""List the instances of Incus through its local socket."""
+"""List the instances of Incus through its local socket.
+
+Incus does not record who stopped an instance. A crash before the host's reboot therefore looks
+deliberate, and a deliberate stop after it looks like a loss.
+"""
 
 from __future__ import annotations
 

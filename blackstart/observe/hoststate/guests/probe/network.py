@@ -1,4 +1,8 @@
-"""Observe a guest's network from its hypervisor."""
+"""Observe a guest's network from its hypervisor.
+
+Addresses are tested with ARP, so a guest that the hypervisor reaches only through a router is not
+tested.
+"""
 
 from __future__ import annotations
 

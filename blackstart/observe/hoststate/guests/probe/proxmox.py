@@ -1,4 +1,8 @@
-"""List the guests of a Proxmox VE node from its files, because each ``qm`` takes a second."""
+"""List the guests of a Proxmox VE node from its files, because each ``qm`` takes a second.
+
+A shutdown from inside a guest is not recognised as deliberate. Neither is a bulk shutdown before
+the node's reboot, because the node's own shutdown logs the same task.
+"""
 
 from __future__ import annotations
 

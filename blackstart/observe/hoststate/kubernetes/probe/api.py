@@ -1,4 +1,8 @@
-"""Find a node's credentials, and read from the API server with them."""
+"""Find a node's credentials, and read from the API server with them.
+
+The kubelet's credentials are sought only at their default paths, so an agent with another data
+directory is not compared.
+"""
 
 from __future__ import annotations
 
