@@ -112,3 +112,15 @@ def test_plan_prints_the_consent_of_a_target_that_is_selected_by_name(pytester, 
     armed = run(pytester, *selection, "--arm", "home", inventory=inventory)
     armed.assert_outcomes()
     assert armed.ret != 0
+
+
+@pytest.mark.parametrize(("mode", "has_hint"), [(("--arm", "home"), True), (("--plan",), False)])
+def test_only_a_real_run_without_a_match_suggests_a_plan(pytester, mode, has_hint):
+    pytester.makepyfile(test_mine=SCENARIOS)
+
+    options = ("-qq", "--drill-log", "drill.log", "-k", "test_missing")
+    result = run(pytester, *options, *mode, inventory=HOST)
+
+    assert result.ret != 0
+    assert "no scenario matches" in result.stdout.str()
+    assert ("--plan prints" in result.stdout.str()) == has_hint
