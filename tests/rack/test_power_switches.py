@@ -202,7 +202,7 @@ def test_cold_start_drill_passes_with_power_switches(bench):
 
 @pytest.mark.skipif(not Path("/usr/sbin/fence_redfish").exists(), reason="needs fence-agents")
 def test_power_cut_drill_succeeds_using_the_real_fence_redfish_agent(bench, secrets):
-    bmc = YAML(typ="safe").load(INVENTORY)["nodes"][NODE]["out_of_band"]
+    bmc = YAML(typ="safe", pure=True).load(INVENTORY)["nodes"][NODE]["out_of_band"]
     options = {"ip": bmc["url"].removeprefix("https://"), "username": bmc["user"], "ssl_secure": 1}
     fence = {"agent": "fence_redfish", "options": options, "secrets": {"password": bmc["password"]}}
     bench.declare(**{NODE: {"fence": fence}})

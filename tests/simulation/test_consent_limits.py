@@ -333,7 +333,7 @@ def consents(fault: str) -> st.SearchStrategy[dict[str, Any] | None]:
 
 @cache
 def document_of(name: str) -> dict[str, Any]:
-    return YAML(typ="safe").load(CASES / name)
+    return YAML(typ="safe", pure=True).load(CASES / name)
 
 
 def as_written(consent: dict[str, Any]) -> dict[str, Any]:
@@ -438,7 +438,7 @@ def check_consents(data: st.DataObject, function: str) -> None:
 
     for _ in range(2 * len(case.hosts)):  # each line satisfies one host's limits, or its units
         if line := re.search(r"\.(\w+)(?: with)?: (may_break: .*)", refusal):
-            may_break[line[1]] = YAML(typ="safe").load(line[2])["may_break"]
+            may_break[line[1]] = YAML(typ="safe", pure=True).load(line[2])["may_break"]
             earlier, (refusal, _) = refusal, plan_drill(case, may_break, first)
             assert refusal != earlier
     assert not refusal or "exclude_units" in refusal or "expired" in refusal

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.assessment import assess
 from tests.support.hosts.reboot_recordings import load
 from tests.support.paths import ROOT
 
-LABELS = YAML(typ="safe").load(ROOT / "tests/corpus/labels.yaml")
+LABELS = YAML(typ="safe", pure=True).load(ROOT / "tests/corpus/labels.yaml")
 
 
 @dataclass(frozen=True)

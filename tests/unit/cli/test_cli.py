@@ -109,6 +109,14 @@ NOT_FOR_A_HOST = {
 RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_mode=False)"
 
 
+def modules_imported_by(code):
+    script = f"{code}; import sys; print(*sys.modules, file=sys.stderr)"
+    result = subprocess.run(
+        [sys.executable, "-c", script], capture_output=True, text=True, check=True
+    )
+    return set(result.stderr.split())
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("start", "unwanted"),
@@ -118,14 +126,18 @@ RUN = "from blackstart.cli.main import blackstart; blackstart({!r}, standalone_m
         (RUN.format(["inventory", "check", str(RACK)]), (HEAVY | IDLE) - {"pydantic"}),
         ("import blackstart.cli.verify", {"paramiko", "requests", "dns", "cryptography"}),
         (CONNECT, {"httpx", "icmplib", "blackstart.api"}),
-        (VERIFY_HOST, NOT_FOR_A_HOST),
     ],
-    ids=["plugin", "help", "inventory-check", "verify", "checks", "verify-host"],
+    ids=["plugin", "help", "inventory-check", "verify", "checks"],
 )
 def test_cli_and_pytest_plugin_startup_import_no_slow_modules(
     start: str, unwanted: set[str]
 ) -> None:
     """Every run of pytest where this is installed imports the plugin."""
-    code = f"{start}; import sys; print(*sys.modules, file=sys.stderr)"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert not unwanted & set(done.stderr.split())
+    assert not unwanted & modules_imported_by(start)
+
+
+@pytest.mark.extended
+def test_verify_of_a_host_imports_no_slow_modules():
+    # With cryptography 42, paramiko itself imports cryptography.x509.
+    avoidable = NOT_FOR_A_HOST - modules_imported_by("import paramiko")
+    assert not avoidable & modules_imported_by(VERIFY_HOST)

@@ -26,7 +26,7 @@ def connect(*, host, port, dbname, user, password, connect_timeout):
 """,
     "yaml": """
 from ruamel.yaml import YAML, YAMLError
-safe_load = YAML(typ="safe").load
+safe_load = YAML(typ="safe", pure=True).load
 """,
 }
 

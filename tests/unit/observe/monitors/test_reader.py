@@ -109,7 +109,9 @@ def test_suggested_entry_is_valid(kind, report):
     )
     with pytest.raises(MonitorRequestRefusedError) as refusal:
         client.get({"": "/metrics"})
-    entry = YAML(typ="safe").load(mask(refusal.value.fix).removeprefix("add to the inventory: "))
+    entry = YAML(typ="safe", pure=True).load(
+        mask(refusal.value.fix).removeprefix("add to the inventory: ")
+    )
     assert inventory_with(**entry).monitors.servers[kind].host == "mon"
 
 

@@ -59,7 +59,7 @@ def test_only_a_firing_critical_alert_blocks_and_is_accepted_alone(home):
     ]
     output = expect(home, BEFORE, 1, "the critical alert Disk")
     expect(home, "verify", 0)
-    home.declare(accept=[YAML(typ="base").load(re.search(r"\{check: .*\}", output)[0])])
+    home.declare(accept=[YAML(typ="base", pure=True).load(re.search(r"\{check: .*\}", output)[0])])
     expect(home, BEFORE, 0)
     home.stack.rules[1].severity = "critical"
     expect(home, BEFORE, 1, "the critical alert Minor")

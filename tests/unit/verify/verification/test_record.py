@@ -135,7 +135,9 @@ def test_verify_is_no_go_while_a_service_in_the_inventory_is_down(home):
 
 def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(home):
     home.disabled.add(PHOTOS)
-    (entry,) = YAML(typ="base").load(re.search(r"accept: (- .*)", home.run("verify").output)[1])
+    (entry,) = YAML(typ="base", pure=True).load(
+        re.search(r"accept: (- .*)", home.run("verify").output)[1]
+    )
     home.declare(accept=[entry])
     assert home.run("verify").exit_code == 0
     home.disabled.add(NGINX)
@@ -146,7 +148,7 @@ def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(
 @pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}"])
 def test_suggested_risk_acceptance_entry_is_valid_yaml_for_names_with_special_characters(item):
     (line,) = acceptance_entries("check", "nas", [item])
-    assert YAML(typ="safe").load(line)[0]["item"] == item
+    assert YAML(typ="safe", pure=True).load(line)[0]["item"] == item
 
 
 @pytest.mark.extended
