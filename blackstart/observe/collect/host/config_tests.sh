@@ -30,7 +30,11 @@ sandboxed() { printf 'sandboxed %s %s\n' "$unit" "$1"; }
 finish() {
     status=$1
     case $status in
-    123) sandboxed "${said##*"$nl"}"; exit ;;
+    123)
+        # A killed process may complete a write after the supervisor has named the server.
+        prefix='it sends a request to '
+        case $said in *"$nl$prefix"*) said=${said##*"$nl$prefix"}; said=$prefix${said%%"$nl"*} ;; esac
+        sandboxed "${said##*"$nl"}"; exit ;;
     124|137) unchecked 'the configuration test timed out'; exit ;;
     esac
 }

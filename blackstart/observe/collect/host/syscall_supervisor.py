@@ -6,7 +6,7 @@ A host runs this file with ``python3 -c``, so it must work on Python 3.9.
 
 A seccomp filter hands the program's network calls to this process (seccomp_unotify(2)), so the
 program keeps its network namespace, with its addresses and resolvers. A request to any other server
-is not sent: the program is stopped, the last line of output names the server, and the exit status
+is not sent: the program is stopped, a line on stderr names the server, and the exit status
 is ``BLOCKED``. This stops a configuration's own code, but not a hostile program.
 
 A log or PID file on a read-only file system is replaced with a file in memory. A test would
@@ -249,7 +249,8 @@ def main(network: str, *command: str) -> int:
     stop(signal.SIGKILL)
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     if supervisor.blocked:
-        print(f"\nit sends a request to {supervisor.blocked}", file=sys.stderr)
+        # A single write keeps late output of the killed processes out of this line.
+        os.write(2, f"\nit sends a request to {supervisor.blocked}\n".encode())
         return BLOCKED
     return status if status >= 0 else 128 - status
 

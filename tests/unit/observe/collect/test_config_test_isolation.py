@@ -91,6 +91,14 @@ def test_a_test_that_calls_a_server_is_a_gap(run_tests, request_command, place):
     assert all(why.startswith(f"{SANDBOX_REASON}: it sends a request") for why in gaps.values())
 
 
+@pytest.mark.parametrize("place", ["host", "container"])
+def test_output_after_a_blocked_request_does_not_replace_the_reason(run_tests, place):
+    reason = "it sends a request to 192.0.2.1 port 80"
+    script = f"printf 'early\\n{reason}\\nlate\\n' >&2; exit 123"
+    _, gaps = run_tests(place, {"proxy": ("haproxy", script)})
+    assert gaps == {"proxy": f"{SANDBOX_REASON}: {reason}"}
+
+
 def test_a_host_without_python_runs_its_tests_without_a_network(run_tests, request_command):
     need_namespaces("net")
     daemons = {
