@@ -2,8 +2,9 @@
 
 ``mask`` is the boundary: the terminal, logs, the journal, reports and notifications each apply it
 to what they write, so other code need not. It knows the secrets that ``blackstart.secrets`` has
-resolved, and the forms in ``secret_forms``. Call it earlier only on a text that is about to be cut,
-which could destroy a secret's form, or that is compared with a stored one.
+resolved, and the forms in ``secret_forms``. Call it earlier only on a text that is compared with a
+stored one, or that is about to be cut, which could destroy a secret's form: use
+``mask_and_shorten`` for that, and ``drop_partial_line`` after a read with a size limit.
 
 ``mask_output`` and ``redact_config_lines`` remove more, from logs and files that a finding quotes.
 They would damage other text, so the code that reads those applies them.
@@ -34,8 +35,10 @@ if TYPE_CHECKING:
 __all__ = [
     "REDACTED",
     "SHORTEST",
+    "drop_partial_line",
     "is_text",
     "mask",
+    "mask_and_shorten",
     "mask_bytes",
     "mask_element",
     "mask_log_line",
@@ -94,6 +97,24 @@ def mask(text: str) -> str:
         else:
             masked = "".join(map(mask, parts))
     return text if masked == text else masked  # keep the type of a subclass
+
+
+def mask_and_shorten(text: str, limit: int = 300, *, keep_end: bool = False) -> str:
+    """Apply ``mask``, join the lines, and return the first or last ``limit`` characters.
+
+    >>> mask_and_shorten("Authorization: Basic a2V5OnR1bGlwcw==\\n403 Forbidden", 22, keep_end=True)
+    '<secret> 403 Forbidden'
+    """
+    line = " ".join(mask(text).split())
+    return line[-limit:] if keep_end else line[:limit]
+
+
+def drop_partial_line(text: str, *, at_start: bool = False) -> str:
+    """Remove the last or first line of a text that a size limit has cut there.
+
+    ``mask`` cannot recognise the part of a secret that such a line may contain.
+    """
+    return text.partition("\n")[2] if at_start else text[: text.rfind("\n") + 1]
 
 
 def mask_record(text: str) -> str:
