@@ -41,6 +41,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import addresses_of_mac
 from blackstart.observe.collect.dhcp_clients import INFINITE_LIFETIME, READ_ADDRESSES
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_and_shorten
 
 # A DHCP client sets an address's lifetime to that of its lease (ip-address(8): ``valid_lft``),
 # while a static address never expires. So the expiry time shows whether there is a lease, and
@@ -100,7 +101,8 @@ def parse_lease(site: SiteDrivers, guest: str, said: str) -> HostDhcpLease | Non
             if _is_expiring_ipv4(item)
         ]
     except (KeyError, TypeError, ValueError) as error:
-        raise Rejected(f"the addresses of {guest} could not be read: {said[:80]!r}") from error
+        output = mask_and_shorten(said, 80)
+        raise Rejected(f"the addresses of {guest} could not be read: {output!r}") from error
     return max(held, key=lambda lease: lease.ends_at, default=None)
 
 

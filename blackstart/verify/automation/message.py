@@ -19,6 +19,7 @@ from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import MOST, explain_verdict
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
+from blackstart.runtime.redaction import mask
 
 TITLE, LINE = 150, 300
 """The maximum lengths of a title and of a line; some services reject longer ones."""
@@ -151,6 +152,6 @@ def _with_absolute_path(option: re.Match[str]) -> str:
 
 
 def shorten(text: str, max_length: int | None) -> str:
-    """Join the text into one line, and truncate it with an ellipsis if it is too long."""
-    text = text.replace("\n", "; ")
+    """Mask the text, join it into one line, and truncate it with an ellipsis if it is too long."""
+    text = mask(text).replace("\n", "; ")
     return text if max_length is None or len(text) <= max_length else f"{text[: max_length - 1]}…"
