@@ -12,6 +12,7 @@ from difflib import get_close_matches
 
 from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.table import kind_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.observe.services import names
 from blackstart.observe.services.effects import (
     JOB,
@@ -218,15 +219,22 @@ def find_excluded(services: HostServices, name: str) -> list[HostService]:
 
     That includes the instances of a template, and the sockets and timers that start a match.
     """
-    template = f"{name.removesuffix('.service').removesuffix('@')}@"
-    matching = [
-        service
-        for service in services.by_key.values()
-        if name in (service.name, service.short_name) or service.name.startswith(template)
-    ]
+    matching = [service for service in services.by_key.values() if _has_name(service, name)]
     matching += (*resolve(services, name), *resolve(services, f"{name}.service"))
     triggers = (services.by_key.get(key) for service in matching for key in service.triggers)
     return [*matching, *filter(None, triggers)]
+
+
+def is_excluded(inventory: Inventory, host: str, service: HostService) -> bool:
+    """Return whether any consent of a host, even an expired one, excludes a service."""
+    consents = inventory.may_break(host).values()
+    return any(_has_name(service, name) for consent in consents for name in consent.exclude_units)
+
+
+def _has_name(service: HostService, name: str) -> bool:
+    template = f"{name.removesuffix('.service').removesuffix('@')}@"
+    own = (service.name, service.target_on("").consent_name, *service.aliases)
+    return name in own or f"{name}.service" in own or service.name.startswith(template)
 
 
 def _kills(fault: str) -> bool:
