@@ -38,7 +38,7 @@ from blackstart.errors import (
 from blackstart.loader.inventory import load, parse
 from blackstart.model.hypervisors.guest_address import reserved_by_mac
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.values.encodings import encoding_of
@@ -264,7 +264,7 @@ def _generate_inventory(
 def _warn_of_unread_guests(hosts: DiscoveredHosts, cluster: DiscoveredCluster | None) -> None:
     for item in find_unread_guests(hosts, cluster):
         click.echo(f"warning: guests may be missing; {item.problem}", err=True)
-        click.echo(f"  {labelled(item.remedy)}", err=True)
+        click.echo("\n".join(fix_lines(item.remedy)), err=True)
 
 
 def _add_cluster_nodes(

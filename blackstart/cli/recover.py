@@ -27,7 +27,7 @@ from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drills.workloads.leftovers import LeftoverCanary, find_leftover_canaries
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
 from blackstart.pace import normal_timeouts
@@ -177,8 +177,8 @@ def _print_if_not_reverted(item: FaultRevertResult, aside: BackgroundPrinter) ->
         return
     aside.queue_line(f"NOT REVERTED: {item.fault}: {item.proof.detail}", err=True)
     for report in item.moved:
-        if report.fix:
-            aside.queue_line(f"  {labelled(report.fix)}", err=True)
+        for line in fix_lines(report.fix) if report.fix else ():
+            aside.queue_line(line, err=True)
     if item.moved and len(item.moved) == len(item.fault.plan.nodes_down):
         return  # the manual commands are for a node that is off, or at its declared address
     for command in item.fault.plan.manual_undo_commands:

@@ -24,10 +24,7 @@ from blackstart.drills.safety.halt import halt
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, JournalError, Unproven
 from blackstart.model.outages.subjects import hosts_with_login
-from blackstart.model.results.fixes import (
-    for_pasting,
-    label_of,
-)
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.site.pacing import scale_for_slow_hosts
 from blackstart.pace import SLOWNESS
 from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin
@@ -136,8 +133,8 @@ class TwinSessionPlugin:
                 self._acceptable.append(name)
         for name, loss in result.failures:
             display.print("FAIL", f"after a cold start of the twins, {_describe(name, loss)}")
-            if loss.fix:
-                display.print(label_of(loss.fix), for_pasting(loss.fix))
+            for label, text in fix_fields(loss.fix) if loss.fix else ():
+                display.print(label, text)
         self._failures = result.failures
         if self._failures or not result.is_usable:
             display.print("result", NOT_UP)

@@ -19,7 +19,7 @@ from blackstart.model.network.address_book import (
     IpAddressTable,
 )
 from blackstart.model.network.address_findings import AddressCheckResults
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.text import count
 from blackstart.ui.terminal import print_line, print_text
@@ -56,8 +56,8 @@ def print_address_book(console: Console, book: IpAddressTable, judged: AddressCh
     console.print(LEGEND)
     for item in judged.findings:
         print_text(console, f"{item.kind}: {item.text}")
-        if item.fix:
-            print_line(console, "", f"  {labelled(item.fix)}")
+        for line in fix_lines(item.fix) if item.fix else ():
+            print_line(console, "", line)
     for waived in judged.waived:
         print_text(console, f"accepted ({waived.kind}): {waived}")
     for gap in judged.gaps:

@@ -21,7 +21,7 @@ from rich.console import Console
 
 from blackstart.model.hosts.races import CHANGE_RACES, RACES
 from blackstart.model.outages.operation import CHANGE, COLD_START, UPGRADE
-from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.repairs.display import fix_fields, fix_lines
 from blackstart.model.results.applicability import DECLARED
 from blackstart.model.results.boot_tests import BootTestStatus
 from blackstart.model.results.cause import FindingRootCause
@@ -33,13 +33,7 @@ from blackstart.model.results.finding import (
     GoNoGoDecision,
 )
 from blackstart.model.results.fix_record import load_fix
-from blackstart.model.results.fixes import (
-    INSPECT,
-    Fix,
-    for_pasting,
-    label_of,
-    labelled,
-)
+from blackstart.model.results.fixes import INSPECT, Fix, label_of
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.results.monitor_results import READABLE, STAYS_UP
 from blackstart.model.results.verdict import Verdict
@@ -174,7 +168,7 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
     yield "check", finding["claim"]
     for key in ("problem", "fix", "incident", "not_applicable"):
         if key == "fix" and finding.get(key):
-            yield from _explain_fix(load_fix(finding))
+            yield from fix_fields(load_fix(finding), detailed=True)
         elif finding.get(key):
             yield key.replace("not_applicable", "n/a"), finding[key]
     yield from (("note", it) for it in finding.get("notes", ()))
@@ -184,7 +178,7 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
         cause = finding["because"]
         yield "cause", cause["problem"]
         if cause["fix"] and not finding.get("fix"):
-            yield from _explain_fix(load_fix(cause))
+            yield from fix_fields(load_fix(cause), detailed=True)
     for item in finding["evidence"]:
         yield "evidence", item
     yield "impact", f"{_IMPACTS.get(finding['breaks'], finding['breaks'])} ({finding['severity']})"
@@ -196,11 +190,6 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
             finding["check"], finding["target"], finding.get("items", ())
         ):
             yield "accept:", entry
-
-
-def _explain_fix(fix: str) -> Iterator[tuple[str, str]]:
-    yield label_of(fix), for_pasting(fix)
-    yield from assumptions_and_undo(fix)
 
 
 def _should_offer_acceptance(finding: Mapping[str, Any]) -> bool:
@@ -612,7 +601,8 @@ class _FindingFormatter:
             limits = ReportLineLimits() if is_loss or verdict is Verdict.FAIL else self.limits
             yield label, _truncate(remark + text, limits), COLOURS[verdict]
             if fix and (self.limits.hints or label != "warning" or _predicts_loss(item)):
-                yield "", self._fix_line(fix, number, is_blocker=verdict is Verdict.FAIL), ""
+                for line in self._fix_lines(fix, number, is_blocker=verdict is Verdict.FAIL):
+                    yield "", line, ""
             if isinstance(item, Finding):
                 yield from self._remarks(item, is_blocker=verdict is Verdict.FAIL)
             elif item.findings[0].awaits_quorum:
@@ -632,17 +622,17 @@ class _FindingFormatter:
             for entry in acceptance_entries(finding.check, finding.target, finding.items):
                 yield "", f"  or under accept: {entry}", ""
 
-    def _fix_line(self, fix: str, number: int, *, is_blocker: bool) -> str:
-        """Return the line with a fix, or a pointer to ``explain`` for a warning's long one.
+    def _fix_lines(self, fix: str, number: int, *, is_blocker: bool) -> list[str]:
+        """Return the lines with a fix, or a pointer to ``explain`` for a warning's long one.
 
         A fix is never truncated, because half a command could do something else.
         """
-        text, rows = f"  {labelled(fix)}", self.limits.rows
-        if is_blocker or rows is None or count_screen_rows(text) <= rows:
-            return text
+        texts, rows = fix_lines(fix), self.limits.rows
+        if is_blocker or rows is None or count_screen_rows(texts[0]) <= rows:
+            return texts
         words = f"explain {number}"
         command = f"{program_command()} {words}" if self.report.hosts else blackstart_command(words)
-        return f"  {INSPECT}: {command}"
+        return [f"  {INSPECT}: {command}"]
 
 
 def _predicts_loss(item: FindingOrGroup) -> bool:

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Self
 from rich.live import Live
 from rich.text import Text
 
-from blackstart.model.results.fixes import Fix, labelled
+from blackstart.model.repairs.display import fix_lines
+from blackstart.model.results.fixes import Fix
 from blackstart.model.results.sudo import for_login_of
 from blackstart.runtime.redaction import redact
 from blackstart.ui.console import EscapingConsole
@@ -72,7 +73,7 @@ def _notices(trial: TwinBootTest) -> Iterator[str]:
         text = f"missing   {trial.name}: {loss.explanation}"
         if fix := loss.fix or loss.advice:
             fix = Fix.parse(for_login_of(trial.name, trial.settings.inventory, fix)).on(trial.name)
-            text += f"\n          {labelled(fix)}"
+            text = "\n".join((text, *fix_lines(fix, " " * 10)))
         yield redact(text)
 
 

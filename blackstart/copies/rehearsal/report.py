@@ -11,7 +11,7 @@ from rich.console import Console
 
 from blackstart.copies.rehearsal.model import MIB, PlannedGuestCopy, RehearsalPlan, RestoreBatch
 from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUpgradeResult
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.host_comparison import COPY_OF, STEP
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -125,7 +125,7 @@ def plan_lines(
     for item in plan.refused:
         style = "bold red" if item.known else "bold yellow"
         yield "refused" if item.known else "unproven", f"{item.guest}: {item.why}", style
-        yield "", f"  {labelled(item.remedy)}", ""
+        yield from (("", line, "") for line in fix_lines(item.remedy))
 
 
 def _forecast_lines(expectation: ExplainedForecast) -> Iterator[tuple[str, str, str]]:

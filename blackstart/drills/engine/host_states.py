@@ -29,8 +29,8 @@ from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.finding import Finding
-from blackstart.model.results.fixes import append_fix
 from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement

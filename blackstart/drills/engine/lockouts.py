@@ -9,7 +9,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
 from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.results.fixes import append_fix
+from blackstart.model.repairs.display import append_fix
 from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
 from blackstart.observe.hoststate.lockout import explain_lockout
 from blackstart.observe.hoststate.logs import edited_access_files

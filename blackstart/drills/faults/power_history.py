@@ -39,7 +39,7 @@ from blackstart.model.outages.power_history import (
     describe_power_history,
 )
 from blackstart.model.outages.subjects import subject
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.hosting import node_of
 from blackstart.pace import paced
 from blackstart.predict.power.setup import build_power_setup
@@ -255,7 +255,8 @@ def _longest_delay_s(setup: PowerSetup) -> float:
 def _prediction_lines(predicted: PowerSequenceResult) -> Iterator[str]:
     for name, loss in sorted(predicted.lost.items()):
         yield f"predicted to stay off: {name}: {loss.why}"
-    yield from dict.fromkeys(labelled(loss.fix) for loss in predicted.lost.values())
+    for fix in dict.fromkeys(loss.fix for loss in predicted.lost.values()):
+        yield from fix_lines(fix, "")
     yield from (f"no prediction for {name}: {why}" for name, why in predicted.unproven.items())
     if not predicted.lost and not predicted.unproven:
         yield "prediction: no machine stays off"

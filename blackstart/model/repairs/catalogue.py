@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import cache
 from importlib import import_module
 from pkgutil import iter_modules
@@ -34,9 +34,3 @@ def assumptions_of(fix: str) -> list[str]:
 def undo_steps_of(fix: str) -> list[str]:
     """Return how to revert each change of a fix, the last one first."""
     return list(dict.fromkeys(kind.undo for kind in reversed(kinds_of(fix))))
-
-
-def assumptions_and_undo(fix: str) -> Iterator[tuple[str, str]]:
-    """Yield a label and a text for each assumption of a fix, and for each step that undoes it."""
-    yield from (("assumes", text) for text in assumptions_of(fix))
-    yield from (("undo", text) for text in undo_steps_of(fix))

@@ -248,7 +248,7 @@ def until_next_boot(command: str) -> Fix:
     return fix.as_advice("this helps only until the next boot") if fix.data.commands else fix
 
 
-def _with_condition(fix: str) -> str:
+def with_condition(fix: str) -> str:
     """Turn a repair into advice if the owner must confirm something before pasting it."""
     if isinstance(fix, Fix) and is_repair(fix) and (condition := condition_of(fix.data.kinds)):
         return fix.as_advice(condition)
@@ -257,7 +257,7 @@ def _with_condition(fix: str) -> str:
 
 def label_of(fix: str) -> str:
     """Return ``fix`` or ``inspect``."""
-    return FIX if is_repair(_with_condition(fix)) else INSPECT
+    return FIX if is_repair(with_condition(fix)) else INSPECT
 
 
 def for_pasting(fix: str) -> str:
@@ -265,24 +265,14 @@ def for_pasting(fix: str) -> str:
 
     The ``on HOST:`` before a command moves into a comment, where a shell ignores it.
     """
-    fix = _with_condition(fix)
+    fix = with_condition(fix)
     parsed = Fix.parse(fix)
     if not (parsed.data.host and parsed.is_pasteable):
         return fix
     return parsed._with(host="", note=_join_notes((f"on {parsed.data.host}", parsed.data.note)))
 
 
-def labelled(fix: str) -> str:
-    """Return a suggestion with its label, for a line of its own."""
-    return f"{label_of(fix)}: {for_pasting(fix)}"
-
-
-def append_fix(text: str, fix: str) -> str:
-    """Return a problem and its labelled suggestion, if it has one, as one text."""
-    return f"{text}; {label_of(fix)}: {_with_condition(fix)}" if fix else text
-
-
 def split_fix(text: str) -> tuple[str, str]:
-    """Return the problem and the suggestion that ``append_fix`` has joined."""
+    """Return the problem and the suggestion of a stored text that has both."""
     match = next(filter(None, (pattern.fullmatch(text) for pattern in _AT_END)), None)
     return (match[1], match[2]) if match else (text, "")

@@ -12,8 +12,8 @@ from operator import not_
 
 from pydantic import Field
 
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.fix_record import RecordWithFix
-from blackstart.model.results.fixes import append_fix
 
 DRILL_FORMAT = 3
 """The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,

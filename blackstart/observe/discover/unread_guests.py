@@ -14,7 +14,8 @@ from blackstart.model.hypervisors.guest_address import (
 )
 from blackstart.model.hypervisors.guest_tools import HYPERVISORS
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
-from blackstart.model.results.fixes import Fix, labelled
+from blackstart.model.repairs.display import fix_lines
+from blackstart.model.results.fixes import Fix
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts, ssh_hypervisors
 from blackstart.observe.discover.naming import one_line
 
@@ -59,7 +60,7 @@ def render_unread_comments(
     """Yield the comments that mark the inventory's list of guests as incomplete."""
     for item in find_unread_guests(hosts, cluster):
         yield f"# decide: guests may be missing below; {item.problem}"
-        yield f"#   {labelled(item.remedy)}"
+        yield from fix_lines(item.remedy, "#   ")
 
 
 def _unread_over_ssh(host: DiscoveredHost) -> Iterator[GuestDiscoveryWarning]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from rich.console import Console
 
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState, verdict_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -103,7 +103,7 @@ def _format_group(inventory: Inventory, group: Sequence[ConnectivityResult]) -> 
         if item.fix and item.fix not in item.said:
             fixes.setdefault(_without_host(inventory, item, item.fix), item.fix)
     for fix in fixes.values():
-        yield "", f"  {labelled(fix)}", ""
+        yield from (("", line, "") for line in fix_lines(fix))
     if others:
         yield "", f"  the same applies to: {', '.join(item.thing for item in others)}", ""
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.results.fixes import label_of
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.predict.power import report as text
@@ -87,9 +87,12 @@ def _add_section(body: Element, saved: SavedPowerForecast) -> None:
             fixes.setdefault(remedy.fix, remedy.why or problem.text)
     for fix, why in fixes.items():
         line = SubElement(body, "p", style="overflow-wrap: anywhere")
-        SubElement(line, "b").text = f"{label_of(fix).capitalize()}:"
-        line[0].tail = f" {fix}"
+        (label, suggestion), *details = fix_fields(fix)
+        SubElement(line, "b").text = f"{label.capitalize()}:"
+        line[0].tail = f" {suggestion}"
         SubElement(line, "span", {"class": "faint"}).text = f" ({why.removesuffix('.')})"
+        for label, detail in details:
+            web.paragraph(body, f"{label.capitalize()}: {detail}", "faint")
     numbers = SubElement(body, "details")
     SubElement(numbers, "summary").text = "Inputs and their sources"
     web.bullet_list(numbers, map(format_input_with_source, forecast.outlook.numbers))

@@ -13,7 +13,7 @@ from typing import Any
 from rich.console import Console
 
 from blackstart.model.outages.power_history import describe_power_history
-from blackstart.model.results.fixes import label_of
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.verdict import Verdict
 from blackstart.predict.power.forecast import (
     Kind,
@@ -112,10 +112,11 @@ def _problem_lines(label: str, problem: PowerProblem, explained: set[str]) -> It
     """Yield the lines for a problem, omitting reasons and fixes that are in ``explained``."""
     yield label, problem.text, RED
     for remedy in problem.remedies:
-        for begin, text in (("because", remedy.why), (f"{label_of(remedy.fix)}:", remedy.fix)):
+        reason = [f"  because {remedy.why}"]
+        for text, lines in ((remedy.why, reason), (remedy.fix, fix_lines(remedy.fix))):
             if text and text not in explained:
                 explained.add(text)
-                yield "", f"  {begin} {text}", ""
+                yield from (("", line, "") for line in lines)
 
 
 def _describe_no_machine_left_off(forecast: PowerForecast) -> str:

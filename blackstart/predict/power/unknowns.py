@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.cause import FindingRootCause
-from blackstart.model.results.fixes import append_fix
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.predict.power.rules import (

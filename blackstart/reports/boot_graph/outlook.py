@@ -18,7 +18,7 @@ from blackstart.model.outages.boot_graph import (
     BootGraphPartKind,
     LateDependencyRisk,
 )
-from blackstart.model.results.fixes import append_fix, labelled
+from blackstart.model.repairs.display import append_fix, fix_lines
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.printable import printable
@@ -107,7 +107,7 @@ def _cycle_lines(outlook: ColdStartAnalysis, cycle: BootDependencyCycle) -> Iter
     yield "cycle", f"{first} {describe_cycle_effect(cycle)}: it waits for {chain}", "bold red"
     for line in cycle.evidence:
         yield "", f"  because {line}", ""
-    yield "", f"  {labelled(cycle.fix)}", ""
+    yield from (("", line, "") for line in fix_lines(cycle.fix))
 
 
 def _never_starting_lines(outlook: ColdStartAnalysis, most: int | None) -> Iterator[Line]:

@@ -8,12 +8,8 @@ from functools import partial
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.finding import CAME_BACK
-from blackstart.model.results.fixes import (
-    for_pasting,
-    label_of,
-)
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.sites import ReportedSite
@@ -145,8 +141,7 @@ def _next_steps(
         drill = "scenario" if finding.needs_its_scenario else "fault and target"
         yield _RepairEvent("Retested", f"not yet; the next drill of this {drill} does that")
     elif fix := finding.present_fix:
-        yield _RepairEvent(label_of(fix).capitalize(), for_pasting(fix))
-        for label, text in assumptions_and_undo(fix):
+        for label, text in fix_fields(fix, detailed=True):
             yield _RepairEvent(label.capitalize(), text)
     if (status := site.status) is not None:
         command = partial(blackstart_command, inventory=status.inventory_file, drills=status.drills)

@@ -19,10 +19,8 @@ from blackstart.drills.safety.options import DrillObserver, ProgressMessage, Pro
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results import offline
-from blackstart.model.results.fixes import (
-    labelled,
-)
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK, FAILOVER
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -293,7 +291,7 @@ def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     for (verdict, problem, fix), names in by_reason.items():
         yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
-            yield LabelledOutputLine("", f"  {labelled(fix)}")
+            yield from (LabelledOutputLine("", line) for line in fix_lines(fix))
     if (more := len(wrong) - len(shown)) > 0:
         yield LabelledOutputLine(
             "", f"... and {count(more, 'more invariant')} did not pass; see summary.json"

@@ -11,11 +11,8 @@ from allure_commons.model2 import Attachment, Label, Status, StatusDetails, Test
 from allure_commons.types import LabelType
 from allure_commons.utils import md5
 
-from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.finding import Finding
-from blackstart.model.results.fixes import (
-    labelled,
-)
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_logger import MaskingFileLogger
 from blackstart.reports.drill.allure_results import STATUS
@@ -68,5 +65,4 @@ def write_findings(
 def _details(finding: Finding) -> Iterator[str]:
     yield from finding.evidence
     if finding.fix:
-        yield labelled(finding.fix)
-        yield from (f"{label}: {text}" for label, text in assumptions_and_undo(finding.fix))
+        yield from (f"{label}: {text}" for label, text in fix_fields(finding.fix, detailed=True))

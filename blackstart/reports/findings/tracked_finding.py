@@ -18,6 +18,7 @@ from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.races import StartupRace
 from blackstart.model.outages.operation import COLD_START
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results import offline
 from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.model.results.finding import (
@@ -28,9 +29,6 @@ from blackstart.model.results.finding import (
     Severity,
 )
 from blackstart.model.results.fix_record import RecordWithFix
-from blackstart.model.results.fixes import (
-    append_fix,
-)
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory

@@ -7,12 +7,8 @@ from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.errors import JournalError
-from blackstart.model.repairs.catalogue import assumptions_and_undo
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.finding import Finding
-from blackstart.model.results.fixes import (
-    for_pasting,
-    label_of,
-)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.site_kind import TWIN_LIMITS
@@ -420,8 +416,9 @@ def _add_finding_row(parent: Element, site: StoredSiteStatus, item: TrackedFindi
     target = _add_element(heading, "b", text=item.target)
     target.tail = problem.removeprefix(item.target) if names_target else f": {problem}"
     if fix := item.present_fix or site.verified.fixes.get(item.claim, {}).get(item.target):
-        _add_element(row, "code", label_of(fix), for_pasting(fix))
-        for label, text in assumptions_and_undo(fix):
+        suggestion, *details = fix_fields(fix, detailed=True)
+        _add_element(row, "code", *suggestion)
+        for label, text in details:
             paragraph(row, f"{label.capitalize()}: {text}", "faint")
     if item.source == VERIFY:
         origin = f"found by verify on {item.since:%Y-%m-%d}"

@@ -8,9 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from blackstart.model.results.fixes import (
-    labelled,
-)
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
@@ -120,7 +118,7 @@ def _describe_drill(
         listed.add(cause)
         yield f"  {_OPTION_PATH.sub(_with_absolute_path, cause)}"
         if causes[cause]:
-            yield f"    {labelled(causes[cause])}"
+            yield from fix_lines(causes[cause], "    ")
     if len(new) > MOST:
         yield f"  and {len(new) - MOST} more"
     if len(new) < len(causes):

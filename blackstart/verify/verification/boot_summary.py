@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from blackstart.model.outages.service_outages import HostOutages
-from blackstart.model.results.fixes import (
-    append_fix,
-)
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.ages import format_age

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from blackstart.drivers.ssh.refusals import PERSISTENT_REFUSALS, KeyRefused
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.cause import LOCKED_OUT, PROXMOX_API, FindingRootCause
 from blackstart.model.results.finding import Finding
-from blackstart.model.results.fixes import append_fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.lockout import explain_lockout, predicted_lockouts

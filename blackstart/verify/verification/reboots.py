@@ -14,9 +14,9 @@ from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from math import inf
 
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import CAME_BACK, Finding
-from blackstart.model.results.fixes import labelled
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
@@ -392,7 +392,8 @@ class HostObserver:
         self.report(NOTICE + " ".join(text.splitlines()))
         if fix and "\n" not in fix:
             fix = for_login_of(self.reader.host, self.inventory, fix)
-            self.report(f"{NOTICE}  {labelled(fix)}")
+            for line in fix_lines(fix):
+                self.report(NOTICE + line)
 
     def _rebooted_at(self, baseline: PreRebootBaseline) -> datetime:
         """Return the time of the baseline's reboot, which may be that of another host."""

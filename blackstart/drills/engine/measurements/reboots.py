@@ -24,7 +24,8 @@ from blackstart.drills.engine.reboot_delays import (
 from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.outages.reboot_times import STEP, RebootTimes
-from blackstart.model.results.fixes import Fix, append_fix, join_fixes
+from blackstart.model.repairs.display import append_fix
+from blackstart.model.results.fixes import Fix, join_fixes
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict

@@ -8,10 +8,8 @@ from dataclasses import dataclass, field
 from blackstart.model.hosts.races import RACES
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import REBOOT, PlannedOperation
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.finding import Finding, Severity, is_critical_failure
-from blackstart.model.results.fixes import (
-    labelled,
-)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
@@ -127,7 +125,7 @@ def _list_findings(label: str, findings: Iterable[Finding], *, with_fix: bool = 
         heading = f"{label} (warning)" if finding.severity is Severity.WARNING else label
         lines.append(f"{heading}: {text}")
         if with_fix and fix:
-            lines.append(f"  {labelled(fix)}")
+            lines += fix_lines(fix)
         lines += [f"  {it}" for it in finding.notes if with_fix and f"  {it}" not in lines]
     if len(by_text) > MAX_ITEMS:
         lines.append(f"  and {len(by_text) - MAX_ITEMS} more")

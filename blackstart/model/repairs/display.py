@@ -1,0 +1,36 @@
+"""Format a suggestion for display. Every view uses these, so no ``fix:`` lacks its assumption."""
+
+from __future__ import annotations
+
+from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
+from blackstart.model.results.fixes import FIX, for_pasting, label_of, with_condition
+
+DEFAULT_ASSUMPTION = "The current state is not deliberate."
+"""The assumption of a fix without a known kind, such as that of a user's check."""
+
+
+def _assumptions(fix: str) -> list[str]:
+    return assumptions_of(fix) or [DEFAULT_ASSUMPTION] if label_of(fix) == FIX else []
+
+
+def fix_fields(fix: str, *, detailed: bool = False) -> list[tuple[str, str]]:
+    """Return the label and text of a suggestion, followed by those of a fix's assumption.
+
+    ``detailed`` adds what the commands in advice assume, and how to undo each change.
+    """
+    assumptions = (detailed and assumptions_of(fix)) or _assumptions(fix)
+    fields = [(label_of(fix), for_pasting(fix))]
+    fields += [("assumes", " ".join(assumptions))] if assumptions else []
+    return fields + [("undo", step) for step in undo_steps_of(fix) if detailed]
+
+
+def fix_lines(fix: str, indent: str = "  ") -> list[str]:
+    """Return an ``inspect:`` line, or a ``fix:`` line and an ``assumes:`` line."""
+    return [f"{indent}{label}: {text}" for label, text in fix_fields(fix)]
+
+
+def append_fix(text: str, fix: str) -> str:
+    """Return a problem and its suggestion, if it has one, as one text that ends with the latter."""
+    if clauses := [sentence[0].lower() + sentence[1:-1] for sentence in _assumptions(fix)]:
+        text += f"; the fix assumes that {', and that '.join(clauses)}"
+    return f"{text}; {label_of(fix)}: {with_condition(fix)}" if fix else text
