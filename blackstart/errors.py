@@ -26,6 +26,7 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.results.fixes import map_text
 from blackstart.runtime.redaction import mask, redact
@@ -148,7 +149,7 @@ class Found(BlackstartError):
         self.harms = harms
         self.because = because
         read = f" ({'; '.join(evidence)})" if evidence else ""
-        super().__init__(f"{problem}{read}; {fix}")
+        super().__init__(append_fix(problem + read, fix))
 
 
 class DriverError(BlackstartError):

@@ -12,7 +12,7 @@ from ipaddress import ip_address
 import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, cite_lines, expect, value_of
-from blackstart.facts import AddressBoundService, HostBootFacts, Inventory
+from blackstart.facts import AddressBoundService, HostBootFacts, InterfaceConfig, Inventory
 from blackstart.helpers.boot import (
     CUSTOM_UNIT_DIRECTORIES,
     IFUPDOWN_UNIT,
@@ -65,8 +65,8 @@ MAY_WAIT = ("dhcpcd.service", "connman.service", "wicked.service")
 
 
 def _expect_network_wait(
-    host: str,
     facts: HostBootFacts,
+    uplinks: list[InterfaceConfig],
     who: list[str],
     evidence: list[str],
     *,
@@ -86,15 +86,27 @@ def _expect_network_wait(
         raise Unproven(
             f"{facts.units.source}: cannot tell whether {unclear[0]} waits for an address at boot"
         )
-    names = [WAITERS[name] for name in WAITERS if name in active]
-    if names == [IFUPDOWN_UNIT] and any(stanza.late for stanza in declared):
-        names = [IFUPDOWN_WAIT_ONLINE_UNIT]
     expect(
         bool(waiting),
         f"{', '.join(who)} may start too early: nothing waits for the network at boot",
-        evidence=(*(f"ssh {host}: {line}" for line in evidence), facts.units.source),
-        fix=_network_wait_fix(names[0] if names else "", facts),
+        evidence=(*evidence, facts.units.source),
+        fix=_network_wait_fix(uplinks, facts),
     )
+
+
+def _uplink_configs(host: str, facts: HostBootFacts, inventory: Inventory) -> list[InterfaceConfig]:
+    """Return the configurations of the NIC with the host's address, or else of all NICs in use."""
+    active = {unit.name for unit in value_of(facts.units) if unit.active == "active"}
+    machine = inventory.nodes.get(host) or inventory.guests.get(host)
+    configs = [
+        (config, machine is not None and str(machine.address) in nic.addresses)
+        for source in (facts.ifupdown_interfaces, facts.networkd_and_nm_interfaces)
+        for config in source.value or ()
+        for nic in facts.nics.value or ()
+        if nic.addresses and config.by in active and config.name in {nic.name, *nic.other_names}
+        if nic.name != "lo"
+    ]
+    return [config for config, is_own in configs if is_own] or [config for config, _ in configs]
 
 
 def _are_awaited_interfaces_online(facts: HostBootFacts) -> bool:
@@ -115,34 +127,48 @@ def _are_awaited_interfaces_online(facts: HostBootFacts) -> bool:
     )
 
 
-def _network_wait_fix(waiter: str, facts: HostBootFacts) -> str:
-    if not waiter:
+def _network_wait_fix(uplinks: list[InterfaceConfig], facts: HostBootFacts) -> str:
+    """Return how to wait for the uplink. The unit of any other manager would only time out."""
+    states = dict(facts.unit_file_states.value or {})
+    states |= {unit.name: unit.enabled for unit in value_of(facts.units) if unit.enabled}
+    managers = {config.by for config in uplinks}
+    if len(managers) != 1:
         return (
-            f"order the service that configures the network before {NETWORK_ONLINE_TARGET}, and "
-            "make that target want it"
+            "enable the wait-online unit of the service that configures the uplink, or order that "
+            f"service before {NETWORK_ONLINE_TARGET} and make that target want it"
         )
-    states = {unit.name: unit.enabled for unit in value_of(facts.units)}
-    state = states.get(waiter) or (facts.unit_file_states.value or {}).get(waiter)
-    if waiter != IFUPDOWN_UNIT:
-        if state != "masked" and _are_awaited_interfaces_online(facts):
-            return enable_wait_online(waiter)
-        action = "unmask and enable" if state == "masked" else "enable"
-        return Fix.advice(
-            f"limit {waiter} to the interfaces in use, or it delays each boot; then {action} it"
-        )
-    if state != "enabled":
-        return f"check /etc/network/interfaces, then enable {waiter}"
-    if any(stanza.auto for stanza in value_of(facts.ifupdown_interfaces)):
-        return f"give {waiter} Before={NETWORK_ONLINE_TARGET} in a drop-in"
-    return edit_file_command(
-        "/etc/network/interfaces", "add an auto line for the NIC with the host's address"
+    waiter, uplink = WAITERS[managers.pop()], uplinks[0]
+    if waiter == IFUPDOWN_UNIT:
+        # With several hotplug NICs, ifupdown-wait-online returns as soon as any one is up.
+        hotplug = [stanza.name for stanza in value_of(facts.ifupdown_interfaces) if stanza.late]
+        if hotplug == [uplink.name]:
+            waiter = IFUPDOWN_WAIT_ONLINE_UNIT
+        elif states.get(waiter) != "enabled":
+            return f"check /etc/network/interfaces, then enable {waiter}"
+        elif uplink.auto and not uplink.late:
+            return f"give {waiter} Before={NETWORK_ONLINE_TARGET} in a drop-in"
+        else:
+            return edit_file_command(uplink.file, f"add the line: auto {uplink.name}")
+    elif all(config.late for config in uplinks):
+        return f"remove RequiredForOnline=no from {uplink.file}, then enable {waiter}"
+    return _enable_waiter_fix(waiter, facts, is_masked=states.get(waiter) == "masked")
+
+
+def _enable_waiter_fix(waiter: str, facts: HostBootFacts, *, is_masked: bool) -> Fix:
+    if not is_masked and _are_awaited_interfaces_online(facts):
+        return enable_wait_online(waiter)
+    action = "unmask and enable" if is_masked else "enable"
+    return Fix.advice(
+        f"limit {waiter} to the interfaces in use, or it delays each boot; then {action} it"
     )
 
 
 @pytest.mark.claim(
     severity="critical", breaks="boot", incident="2026-04-13-nas-mounts-after-power-loss"
 )
-def test_network_mounts_wait_for_the_network(host: str, host_boot_facts: BootFactsByHost) -> None:
+def test_network_mounts_wait_for_the_network(
+    host: str, host_boot_facts: BootFactsByHost, inventory: Inventory
+) -> None:
     """If fstab has network mounts, an enabled unit waits for the network at boot.
 
     Otherwise ``network-online.target`` is reached immediately, and the mounts fail and are not
@@ -165,12 +191,15 @@ def test_network_mounts_wait_for_the_network(host: str, host_boot_facts: BootFac
         has_missed_target_at_boot(mounts.get(line.path), units.get(NETWORK_ONLINE_TARGET))
         for line in lines
     )
-    paths, places = [line.path for line in lines], [line.where for line in lines]
-    _expect_network_wait(host, facts, paths, places, allow_hotplug=in_time)
+    paths, places = [line.path for line in lines], [f"ssh {host}: {line.where}" for line in lines]
+    uplinks = _uplink_configs(host, facts, inventory)
+    _expect_network_wait(facts, uplinks, paths, places, allow_hotplug=in_time)
 
 
 @pytest.mark.claim(severity="warning", breaks="boot")
-def test_services_wait_for_the_network(host: str, host_boot_facts: BootFactsByHost) -> None:
+def test_services_wait_for_the_network(
+    host: str, host_boot_facts: BootFactsByHost, inventory: Inventory
+) -> None:
     """If services start after ``network-online.target``, an enabled unit waits for the network."""
     facts = boot_facts(host_boot_facts, host)
     names = [
@@ -184,7 +213,9 @@ def test_services_wait_for_the_network(host: str, host_boot_facts: BootFactsByHo
         pytest.skip(
             f"no running service starts after {NETWORK_ONLINE_TARGET} ({facts.units.source})"
         )
-    _expect_network_wait(host, facts, names, [], allow_hotplug=True)
+    _expect_network_wait(
+        facts, _uplink_configs(host, facts, inventory), names, [], allow_hotplug=True
+    )
 
 
 @pytest.mark.claim(severity="critical", breaks="boot")

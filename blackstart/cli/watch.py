@@ -21,6 +21,7 @@ from blackstart.loader.inventory import load
 from blackstart.loader.site_directory import find_site_directories
 from blackstart.loader.stored import DamagedFile
 from blackstart.model.outages.subjects import hosts_with_login
+from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
@@ -202,7 +203,9 @@ def status(inventory_file: str) -> None:
         stopped = systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active"
         if stopped:
             _print("problem", f"the timer {timer} is stopped, so the watch will not run", "red")
-            _print("fix", shlex.join([*systemd.systemctl_prefix(), "enable", "--now", timer]))
+            enable = shlex.join([*systemd.systemctl_prefix(), "enable", "--now", timer])
+            for label, text in fix_fields(enable):
+                _print(label, text)
     state = read_state(site)
     if state is None:
         enabling = blackstart_command("watch enable", inventory=file)

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import dropwhile
 
-from blackstart.model.results.fixes import (
-    FIX,
-    INSPECT,
-)
+from blackstart.model.repairs.display import ASSUMES
+from blackstart.model.results.fixes import FIX, INSPECT
 from blackstart.model.results.verdict import Verdict
 from blackstart.ui.terminal import Line, count_rows
 
@@ -15,7 +14,7 @@ WIDTH = 100
 GO_HEIGHT, OTHER_HEIGHT = 12, 16
 _OPTIONAL = ("unrelated", "history", "neighbour", "gaps", "services")
 """The labels of the lines that are omitted if there is no room, the least important first."""
-_SUGGESTIONS = (f"  {FIX}: ", f"  {INSPECT}: ")
+_SUGGESTIONS = (f"  {FIX}: ", f"  {INSPECT}: ", f"  {ASSUMES}: ")
 
 
 def fit_verdict(lines: Sequence[Line], verdict: Verdict) -> tuple[Line, ...]:
@@ -42,6 +41,6 @@ def _without_fixes_of_warnings(lines: Sequence[Line]) -> Iterator[Line]:
     while remaining:
         label, text, style = remaining.pop(0)
         if label == "warning" and remaining and remaining[0][1].startswith(_SUGGESTIONS):
-            del remaining[0]
+            remaining = list(dropwhile(lambda line: line[1].startswith(_SUGGESTIONS), remaining))
             text += " (see --all)"
         yield label, text, style

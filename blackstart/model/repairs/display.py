@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
+from blackstart.model.results.fix_text import changing_commands
 from blackstart.model.results.fixes import FIX, for_pasting, label_of, with_condition
 
-DEFAULT_ASSUMPTION = "The current state is not deliberate."
+ASSUMES = "assumes"
+DEFAULT_ASSUMPTION = "What this command changes was not set up on purpose."
 """The assumption of a fix without a known kind, such as that of a user's check."""
 
 
 def _assumptions(fix: str) -> list[str]:
-    return assumptions_of(fix) or [DEFAULT_ASSUMPTION] if label_of(fix) == FIX else []
+    """Return what a ``fix:`` assumes. A call of blackstart itself assumes nothing."""
+    if label_of(fix) != FIX:
+        return []
+    return assumptions_of(fix) or ([DEFAULT_ASSUMPTION] if any(changing_commands(fix)) else [])
 
 
 def fix_fields(fix: str, *, detailed: bool = False) -> list[tuple[str, str]]:
@@ -20,7 +25,7 @@ def fix_fields(fix: str, *, detailed: bool = False) -> list[tuple[str, str]]:
     """
     assumptions = (detailed and assumptions_of(fix)) or _assumptions(fix)
     fields = [(label_of(fix), for_pasting(fix))]
-    fields += [("assumes", " ".join(assumptions))] if assumptions else []
+    fields += [(ASSUMES, " ".join(assumptions))] if assumptions else []
     return fields + [("undo", step) for step in undo_steps_of(fix) if detailed]
 
 

@@ -38,7 +38,7 @@ FREE_BIND = FixKind(
 FIRST_TRIGGER = FixKind(
     "first-trigger",
     Proof.CASE,
-    assumes="The job should repeat after every boot, without anyone starting its first run.",
+    assumes="The job is safe to run now, and should repeat after every boot on its own.",
     undo=_DELETE_DROP_IN,
     starts=True,
 )

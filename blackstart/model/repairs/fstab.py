@@ -28,7 +28,7 @@ FSTAB_TYPO = FixKind(
 FSTAB_NOFAIL = FixKind(
     "fstab-nofail",
     Proof.CASE,
-    assumes="No program, login or other host expects the share to be mounted when a boot ends.",
+    assumes="Nothing needs the share at boot, or writes to its directory while it is absent.",
     undo=_RESTORE_COPY,
 )
 

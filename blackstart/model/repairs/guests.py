@@ -14,7 +14,7 @@ START_GUEST = FixKind(
     "start-guest",
     Proof.EXEMPT,
     FixEffect.TEMPORARY,
-    assumes="The guest should run, and no copy of it runs elsewhere.",
+    assumes="The guest was not stopped on purpose, and no copy of it runs elsewhere.",
     undo="Shut the guest down, or pause it again.",
     starts=True,
 )
@@ -28,8 +28,7 @@ UNLOCK_GUEST = FixKind(
 SET_GUEST_OPTION = FixKind(
     "set-guest-option",
     Proof.EXEMPT,
-    assumes="The option's current value is not deliberate, and the guest should run after every "
-    "boot.",
+    assumes="The setting is not deliberate, and the guest is no standby or spare copy.",
     undo="Set the option back to the value that the finding names, or remove it if it was not set. "
     "Autostart is off with onboot 0 in Proxmox VE, boot.autostart=false in Incus, and autostart "
     "--disable in libvirt.",

@@ -29,7 +29,8 @@ class FixKind:
 
     Attributes:
         source: For ``Proof.VENDOR_SOURCE``, the repository and file that implement the call.
-        assumes: What must be true for the change to be right, as a sentence for the owner.
+        assumes: What must be true for the change to be right, as a sentence for the owner. It is
+            printed below each ``fix:``, so it should be short and name the likely exception.
         undo: How the owner reverts the change, as a sentence.
         starts: Whether it makes a service, container, guest or job run, now or at the next boot.
     """

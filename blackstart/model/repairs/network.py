@@ -40,7 +40,7 @@ RESTORE_MTU = FixKind(
 WAIT_ONLINE = FixKind(
     "wait-online",
     Proof.CASE,
-    assumes="Every configured NIC has a link at boot, and services may wait for all of them.",
+    assumes="Every configured NIC has a link at boot; otherwise services start minutes late.",
     undo="Disable the wait-online service.",
 )
 
@@ -85,7 +85,4 @@ def restore_route(uuid: str, route: RoutingEntry) -> Fix:
 
 def enable_wait_online(unit: str) -> Fix:
     """Return the fix that enables the wait-online service of the running network manager."""
-    return WAIT_ONLINE.fix(
-        f"systemctl enable {quote(unit)}",
-        note="a configured NIC without a link then delays the boot",
-    )
+    return WAIT_ONLINE.fix(f"systemctl enable {quote(unit)}")

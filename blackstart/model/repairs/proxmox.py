@@ -15,9 +15,8 @@ CREATE_VM_DRIVE = FixKind(
     "create-vm-drive",
     Proof.VENDOR_SOURCE,
     source="proxmox/qemu-server: src/PVE/API2/Qemu.pm",
-    assumes="The storage is mounted and complete, and you do not want to restore the drive from a "
-    "backup. A new EFI disk has no boot entries and none of your own Secure Boot keys, and "
-    "BitLocker may ask for its recovery key.",
+    assumes="The volume is lost, not just unmounted, and the guest boots without its EFI settings "
+    "(BitLocker may ask for its key).",
     undo="With the guest off, detach and remove the new drive under Hardware. The finding names "
     "the volume that was configured before, if any.",
 )
@@ -25,8 +24,7 @@ SET_STORAGE_OPTION = FixKind(
     "set-storage-option",
     Proof.VENDOR_SOURCE,
     source="proxmox/pve-storage: src/PVE/API2/Storage/Config.pm",
-    assumes="The option's current value is not deliberate, and the new value suits every node "
-    "that has this storage.",
+    assumes="The setting is not deliberate, and the new one suits every node with this storage.",
     undo="With pvesm set, delete is_mountpoint, disable the storage again, or repeat the list of "
     "nodes or content types without its last entry.",
 )

@@ -17,8 +17,7 @@ GRANT_API_ACCESS = FixKind(
     "grant-api-access",
     Proof.VENDOR_SOURCE,
     source="proxmox/pve-access-control: src/PVE/API2/ACL.pm, src/PVE/API2/Role.pm",
-    assumes="The API token may have all privileges of the role Blackstart, which also allow it to "
-    "start and stop guests and to delete volumes and backups.",
+    assumes="The API token may also start and stop guests, and delete volumes and backups.",
     undo="Remove the entries of the role Blackstart under Datacenter > Permissions, and add any "
     "NoAccess entry that the command has deleted.",
 )

@@ -38,8 +38,7 @@ ENABLE_SERVICE = FixKind(
 ENABLE_LINGER = FixKind(
     "enable-linger",
     Proof.EXEMPT,
-    assumes="All enabled units of that user should run from the boot on, and the home directory "
-    "is mounted by then.",
+    assumes="All of that user's enabled units should run at boot, and the home is mounted by then.",
     undo="Run `loginctl disable-linger` for that user.",
     starts=True,
 )

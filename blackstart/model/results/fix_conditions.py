@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 _RUNS_NOW = "if it should run now, and nothing has replaced it"
-CONDITIONS = {
+_NO_STANDBY = "if nothing here is a standby that waits for a floating address"
+_START_CONDITIONS = {
     "retry-start": "if it is safe to start it again and again",
     "start-after": "if its provider may be started at every boot",
     "restart-policy": "if it is not a job, and Docker waits for its disks",
@@ -16,9 +17,19 @@ CONDITIONS = {
     "control-service": _RUNS_NOW,
     "control-container": _RUNS_NOW,
 }
-"""What the owner must confirm first, by kind. A fix of several kinds gets the first entry."""
+"""These overlap, so a fix of several kinds gets only the first entry."""
+SETTING_CONDITIONS = {
+    "make-executable": "if the program was not turned off on purpose",
+    "nonlocal-bind": _NO_STANDBY,
+    "free-bind": _NO_STANDBY,
+}
+"""No other condition implies these, so each is printed."""
+CONDITIONS = SETTING_CONDITIONS | _START_CONDITIONS
+"""What the owner must confirm first, by kind."""
 
 
 def condition_of(kinds: Collection[str]) -> str:
     """Return the words that precede a fix of these kinds, or "" if it can be pasted as it is."""
-    return next((condition for kind, condition in CONDITIONS.items() if kind in kinds), "")
+    settings = [condition for kind, condition in SETTING_CONDITIONS.items() if kind in kinds]
+    starts = [condition for kind, condition in _START_CONDITIONS.items() if kind in kinds]
+    return ", and ".join(dict.fromkeys(settings + starts[:1]))

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any
 
 from blackstart.model.results import fix_text
-from blackstart.model.results.fix_conditions import condition_of
+from blackstart.model.results.fix_conditions import SETTING_CONDITIONS, condition_of
 from blackstart.model.results.fix_text import split_comment
 
 FIX, INSPECT = "fix", "inspect"
@@ -250,9 +250,11 @@ def until_next_boot(command: str) -> Fix:
 
 def with_condition(fix: str) -> str:
     """Turn a repair into advice if the owner must confirm something before pasting it."""
-    if isinstance(fix, Fix) and is_repair(fix) and (condition := condition_of(fix.data.kinds)):
-        return fix.as_advice(condition)
-    return fix
+    if not (isinstance(fix, Fix) and (condition := condition_of(fix.data.kinds))):
+        return fix
+    # A fix that is joined with advice is no complete repair, but it can still be pasted.
+    changes_setting = fix.is_pasteable and any(map(SETTING_CONDITIONS.get, fix.data.kinds))
+    return fix.as_advice(condition) if is_repair(fix) or changes_setting else fix
 
 
 def label_of(fix: str) -> str:

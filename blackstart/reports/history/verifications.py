@@ -16,6 +16,7 @@ from blackstart.loader.stored import load_record
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
 from blackstart.model.results.finding import Finding, FindingOrigin, decide
+from blackstart.model.results.fixes import for_pasting
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS, VerifyResult
 from blackstart.model.site.inventory import Inventory
@@ -215,5 +216,5 @@ def _updated_fixes(
             fixes.get(item.check, {}).pop(item.target, None)
         elif item.verdict is Verdict.FAIL:
             fix = item.fix or (item.because.fix if item.because else "")
-            fixes.setdefault(item.check, {})[item.target] = fix
+            fixes.setdefault(item.check, {})[item.target] = str(for_pasting(fix))
     return {check: targets for check, targets in fixes.items() if targets}

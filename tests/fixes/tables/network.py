@@ -169,6 +169,8 @@ HOTPLUG = Group(
                     WantedBy=timers.target >hotplug.timer
                 printf '%s\\n' [Service] 'ExecStart=ifup eth0' >hotplug.service
                 systemctl enable hotplug.timer
+                systemctl enable systemd-networkd  # which manages no link
+                systemctl disable systemd-networkd-wait-online
                 sed -i '$a EXCLUDE_INTERFACES=eth0' /etc/default/networking
                 printf '%s\\n' '#!/bin/sh -e' 'curl -fsm1 192.0.2.1/hosts' \\
                     'mount -t tmpfs "$1" "$2"' >/sbin/mount.nfs

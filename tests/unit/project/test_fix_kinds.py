@@ -7,11 +7,12 @@ from pkgutil import walk_packages
 import pytest
 
 from blackstart.model import repairs
-from blackstart.model.repairs.catalogue import assumptions_and_undo
-from blackstart.model.repairs.drop_ins import FREE_BIND
+from blackstart.model.repairs.display import append_fix, fix_fields, fix_lines
+from blackstart.model.repairs.fstab import FSTAB_TYPO
 from blackstart.model.repairs.kind import FixKind, Proof
+from blackstart.model.repairs.units import start_units
 from blackstart.model.results.fix_conditions import CONDITIONS
-from blackstart.model.results.fixes import append_fix, chain, labelled
+from blackstart.model.results.fixes import Fix, chain, join_fixes
 from tests.fixes.tables import all_groups
 from tests.support.paths import ROOT
 
@@ -37,10 +38,8 @@ def test_kind_has_its_proof(kind):
 
 @pytest.mark.parametrize("kind", KINDS, ids=lambda kind: kind.name)
 def test_kind_says_what_it_assumes_and_how_to_undo_it(kind):
-    assert list(assumptions_and_undo(kind.fix("true"))) == [
-        ("assumes", kind.assumes),
-        ("undo", kind.undo),
-    ]
+    _, *details = fix_fields(kind.fix("true"), detailed=True)
+    assert details == [("assumes", kind.assumes), ("undo", kind.undo)]
     assert kind.assumes.endswith(".")
     assert kind.undo.endswith(".")
 
@@ -48,10 +47,17 @@ def test_kind_says_what_it_assumes_and_how_to_undo_it(kind):
 @pytest.mark.parametrize("name", CONDITIONS)
 def test_kind_that_has_done_harm_is_printed_only_as_advice(name):
     (kind,) = (kind for kind in KINDS if kind.name == name)
-    for fix in (kind.fix("true"), chain(FREE_BIND.fix("false"), kind.fix("true"))):
-        assert labelled(fix) == f"inspect: {CONDITIONS[name]}: {fix}"
-        assert append_fix("lost", fix) == f"lost; {labelled(fix)}"
-    assert labelled(FREE_BIND.fix("false")) == "fix: false"
+    for fix in (kind.fix("true"), chain(FSTAB_TYPO.fix("false"), kind.fix("true"))):
+        assert fix_lines(fix, "") == [f"inspect: {CONDITIONS[name]}: {fix}"]
+        assert append_fix("lost", fix) == f"lost; inspect: {CONDITIONS[name]}: {fix}"
+
+
+@pytest.mark.parametrize("name", ["make-executable", "nonlocal-bind", "free-bind"])
+@pytest.mark.parametrize("other", ["", start_units("a.service"), Fix.advice("edit it", "ls /a")])
+def test_setting_that_may_be_deliberate_keeps_its_condition_beside_other_fixes(name, other):
+    (kind,) = (kind for kind in KINDS if kind.name == name)
+    (line,) = fix_lines(join_fixes([other, kind.fix("true")]), "")
+    assert line.startswith(f"inspect: {CONDITIONS[name]}")
 
 
 @pytest.mark.parametrize("entries", [KINDS, GROUPS, CASES], ids=["kinds", "groups", "cases"])

@@ -11,7 +11,7 @@ from blackstart.drills.engine.reboot_delays import find_boot_delays, find_shutdo
 from blackstart.drills.engine.service_timer import ServiceOutageTimer
 from blackstart.drills.faults.reboot import reboot
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
-from blackstart.model.results.fixes import labelled
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import VerdictCategory
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Observed
@@ -198,7 +198,7 @@ def test_delays_of_a_libvirt_shutdown(ending, culprit):
     logged = shutdown(310, units={"libvirt-guests.service": 300})
     (delay,) = find_shutdown_delays(logged, guests, stop_log)
     assert delay.text.startswith(culprit)
-    assert labelled(delay.fix).startswith("inspect: journalctl -b -1 -n 50 -u libvirt-guests")
+    assert fix_lines(delay.fix)[0].startswith("  inspect: journalctl -b -1 -n 50 -u libvirt-guests")
 
 
 def test_delays_of_a_boot():

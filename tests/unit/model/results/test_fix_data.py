@@ -8,11 +8,12 @@ import subprocess
 import pytest
 
 from blackstart.errors import Unproven
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.repairs.units import enable_linger, enable_units, start_units
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import FINDINGS
-from blackstart.model.results.fixes import Fix, FixEffect, chain, join_fixes, label_of, labelled
+from blackstart.model.results.fixes import Fix, FixEffect, chain, join_fixes, label_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from tests.support.verify.stored_findings import failure
 
@@ -23,7 +24,8 @@ ENABLE = enable_units("it")
 def test_label_does_not_depend_on_the_text():
     linger = enable_linger("it")
     assert label_of(str(linger)) == "inspect"
-    assert labelled(linger.on("nas").with_sudo()) == "fix: sudo loginctl enable-linger it  # on nas"
+    line, _ = fix_lines(linger.on("nas").with_sudo(), "")
+    assert line == "fix: sudo loginctl enable-linger it  # on nas"
 
 
 @pytest.mark.parametrize(

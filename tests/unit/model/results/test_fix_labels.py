@@ -4,10 +4,9 @@ import subprocess
 
 import pytest
 
+from blackstart.model.repairs.display import append_fix, fix_lines
 from blackstart.model.results.fixes import (
-    append_fix,
     label_of,
-    labelled,
     split_fix,
     until_next_boot,
 )
@@ -55,10 +54,10 @@ def test_only_a_complete_command_that_changes_something_is_a_fix():
 
 def test_wrapped_fix_with_a_host_can_be_pasted(tmp_path):
     fix = f"on nas: echo {'word ' * 30}'two  spaces' >{tmp_path}/out  # a note"
-    printed = wrap(labelled(fix), 60, 10)
+    printed = wrap(fix_lines(fix, "")[0], 60, 10)
     subprocess.run(["sh", "-ec", printed.removeprefix("fix:")], check=True)
     assert (tmp_path / "out").read_text() == "word " * 30 + "two  spaces\n"
-    assert labelled(fix).endswith("  # on nas; a note")
+    assert fix_lines(fix)[0].endswith("  # on nas; a note")
 
 
 @pytest.mark.parametrize("text", ["a; b; on nas: ss -l", append_fix("a; b", "on nas: ss -l")])

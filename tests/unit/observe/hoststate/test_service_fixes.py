@@ -6,9 +6,10 @@ import subprocess
 import pytest
 
 from blackstart.drivers.sections import ShellScriptFile
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.repairs.drop_ins import retry_start, start_after
 from blackstart.model.repairs.units import SETUP_COMMAND, is_ordinary, restart_units
-from blackstart.model.results.fixes import Fix, for_pasting, is_repair, label_of, labelled
+from blackstart.model.results.fixes import Fix, for_pasting, is_repair, label_of
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.model import (
@@ -257,7 +258,7 @@ def test_retry_is_advice_if_anything_may_depend_on_the_present_behaviour(tmp_pat
 )
 def test_owner_decides_whether_a_unit_is_enabled(was, now, text):
     had, has = units({APP: unit(local=True, **was)}), units({APP: unit("inactive", "dead", now)})
-    line = labelled(fix_of_loss(had, has))
+    line = fix_lines(fix_of_loss(had, has), "")[0]
     assert line.startswith("inspect: ")
     assert text in line
 
