@@ -103,7 +103,11 @@ _CREDENTIAL_SETTING = (
     r"|[\w-]{1,40}[_-](?:pass(?:wo?r?d|phrase)?|pwd?|secret|psk|auth(?==))))([ =]+)(.+)"
 )
 _SQL_CREDENTIAL = r"""(?i)(\b(?:password|identified(?: with \w+)? by) *\(? *E?)(['"]).*(?:\2|$)"""
-_USER_INFO = r"(?<![\w/.:-])([\w.-]+:)(?!//)[^\s\"']+@(?!sha\d+:|\S*\.(?:service|socket))"
+_USER_INFO = (
+    r"(?<![\w/.:-])(?<!//\[)(?!(?:\d+\.){3}\d+:\d+/)"
+    r"([\w.-]+:)(?!//)[^\s\"']+@(?!sha\d+:|\S*\.(?:service|socket))"
+)
+_PEM_LINE = r"\s*(?=.*[A-Z])(?:[A-Za-z0-9+/=]{64}|[A-Za-z0-9+/=]{70})\s*"
 _LOG_PREFIX = r"(?:\[ *[\d.]+\] \S+: |file \S+: |.{0,60}?\[\d+\]: )?"
 
 
@@ -129,7 +133,8 @@ def without_echoes(line: str) -> str:
 def without_excerpts(lines: Sequence[str]) -> Iterator[str]:
     """Yield a program's output, with each line that it copied from a file reduced to its name.
 
-    Such a line is numbered, is underlined by the next one, or completes the previous one.
+    Such a line is numbered, is underlined by the next one, or completes the previous one. The lines
+    of a key are removed even if its first line was not read.
     """
     texts = [re.sub(f"^{_LOG_PREFIX}", "", line) for line in lines]
     for line, before, text, after in zip(
@@ -137,7 +142,9 @@ def without_excerpts(lines: Sequence[str]) -> Iterator[str]:
     ):
         statement = re.sub(r"^[\s>]*\d+ +\| ", "", text)
         is_announced = before.rstrip().endswith(":") and re.search(_REJECTION, before)
-        if (
+        if re.fullmatch(_PEM_LINE, text) or re.match(r"\s*-----END [A-Z ]*PRIVATE KEY", after):
+            yield line.removesuffix(text) + LEFT_OUT
+        elif (
             statement != text
             or re.match(r"(?:.*: )?[\s|~-]*\^[\^~-]*(?:\s|$)", after)
             or (is_announced and not _is_wording(text))

@@ -105,7 +105,7 @@ def mask_and_shorten(text: str, limit: int = 300, *, keep_end: bool = False) -> 
     >>> mask_and_shorten("Authorization: Basic a2V5OnR1bGlwcw==\\n403 Forbidden", 22, keep_end=True)
     '<secret> 403 Forbidden'
     """
-    line = " ".join(mask(text).split())
+    line = mask(" ".join(mask(text).split()))  # joining may put a value next to its name
     return line[-limit:] if keep_end else line[:limit]
 
 
@@ -200,8 +200,11 @@ def _mask_data(
         if isinstance(item, str):
             return REDACTED if by_name and is_secret_entry(str(key), item) else mask_string(item)
         if isinstance(item, Mapping):
+            label = item.get("name") or item.get("key")  # {"name": "TOKEN", "value": SECRET}
             return {
-                mask_key(name) if mask_key else name: convert(member, name)
+                mask_key(name) if mask_key else name: convert(
+                    member, label if name == "value" else name
+                )
                 for name, member in item.items()
             }
         if isinstance(item, list | tuple):

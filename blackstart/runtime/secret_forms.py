@@ -22,7 +22,8 @@ PRIVATE_KEY = r"-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?(?:-----END [A-Z ]*---
 _NAME = (
     r"(?:pass(?:word|phrase|code)|(?<!no)passwd|secret|token|psk|pwd|credentials?"
     r"|(?<!not )(?<!by)(?<!com)(?<!sur)(?<!ask)(?<!proxy_)(?<!cgi_)pass"
-    r"|(?:api|app|access|private|preshared|secret|auth|encryption|master|signing)[_-]?key)"
+    r"|(?:api|app|access|private|preshared|secret|auth|encryption|master|signing)[_-]?key"
+    r"|client[_-]?key[_-]?data)"
 )
 _NAME_HINT = "pass|secret|token|psk|pwd|credential|key"
 _SUFFIX = (
@@ -67,12 +68,13 @@ _TOKEN_ID = r"[\w.-]+@[A-Za-z][\w.-]+![A-Za-z][\w.-]+"  # noqa: S105
 """Matches the public part of a Proxmox VE token."""
 _VARIABLE = r"\$\{?(?:[A-Z_][A-Z0-9_]*|[a-z_]+)\}?|\$\([a-z]+(?: .*)?"
 _NO_SECRET = (
-    r"|`.*|[,:\]}]+\s*|[{\[(]+|\*+|\{\w*\}|None|null|[Tt]rue|[Ff]alse"
+    r"|`.*|[,:\]}]+\s*|[{\[(]+|\*+|\{\w*\}|REF|None|null|[Tt]rue|[Ff]alse"
     rf"|(?:[A-Z][a-z]+ |{_TOKEN_ID}=)?(?:<[\w -]+>|&lt;[\w -]+&gt;|\.\.\.|{_VARIABLE})"
     r"|env:\w+|file:[~/.\w][\w./@-]*|rack:[\w.-]+"
     r"|(?:\w+:)?(?:~|\.{0,2})/[a-z.][a-z0-9._-]*(?:/[\w.@-]*)*"
+    r"(?::(?:/[\w./@-]*|r[ow]|[zZU]|r?shared|r?slave|nocopy|cached|delegated))*"
 )
-"""Matches punctuation, a placeholder, a variable, a reference or a path."""
+"""Matches punctuation, a placeholder, a variable, a reference, a path or a container's volume."""
 _SENTENCE = r"(?-i:[A-Za-z][a-z-]*):?\s+[\w-]"
 _PROSE = (
     r"(?i)(?:an?|and|are|can|cannot|could|denied|did|does|empty|error|expected|expired|fail|failed"
@@ -132,10 +134,10 @@ def _is_header(match: re.Match[str], value: str) -> bool:
 
 def _is_login(match: re.Match[str], value: str) -> bool:
     """Return whether ``-u A:B`` is a login, and not a user and group, a unit or a date's format."""
-    before = match.string[max(match.start() - 200, 0) : match.start()]
-    is_group = re.search(
-        r"\b(?:docker|podman) (?:run|exec|create)(?: -\S+(?: [^\s-]\S*)?)* $", before
-    )
+    before = re.sub(r"""[\\"',]""", "", match.string[max(match.start() - 200, 0) : match.start()])
+    options = r"(?: -\S+(?: [^\s-]\S*)?)*"
+    engine = rf"\b(?:docker|podman|nerdctl)(?:[ -]compose| container)?{options}"
+    is_group = re.search(rf"{engine} (?:run|exec|create){options} $", before)
     return not (
         re.fullmatch(r"\d+|[+$].*", match["user"])
         or re.search(r"^//|\.(?:service|mount|socket|timer)$", value)
@@ -176,9 +178,14 @@ class _Rule:
 
 def _url_rules() -> Iterator[_Rule]:
     yield _Rule("@", r"https?://" + _token(r"[^\s/:@\"']+") + "@")
-    user = r"//(?!(?-i:USER:PASSWORD@))[^\s/:@\"']*+:"
-    # The password may contain an @.
-    yield _Rule("@", user + _token(r"[^\s\"']{1,512}") + "@(?!sha256:)")
+    # HOST:PORT/PATH@ also reads as USER:PASSWORD@, so the host or the path must be unmistakable.
+    host = r"(?:(?:\d+\.){3}\d+|localhost|(?:(?<=http://)|(?<=https://))[\w-]+\.[\w.-]+)"
+    path = r"(?-i:(?:/[a-z][a-z0-9._-]*)+(?:\?|/[a-z0-9._-]*@)|/[@?])"
+    endpoint = rf"\[[\da-f:]+\]|{host}:\d{{1,5}}[/?]|[\w.-]+:\d{{2,5}}{path}"
+    user = rf"//(?!(?-i:USER:PASSWORD@)|{endpoint})[^\s/:@\"']*+:"
+    # The password may contain an @, and so may the path after a port.
+    up_to_host = r"[^\s\"']{1,512}?(?=@[\w.-]{1,253}:\d{1,5}/)|[^\s\"']{1,512}"
+    yield _Rule("@", user + _token(up_to_host) + "@(?!sha256:)")
     start = r"(?:[?&]|&amp;|%3F|%26)"
     value = r"(?:=|%3D)" + _token(rf"(?>(?:(?!{_END}|%26)[^\s&#])+)")
     name = (
@@ -266,6 +273,14 @@ def _setting_rules() -> Iterator[_Rule]:
     yield _Rule(_NAME_HINT, rf"(?P<name>{_NAME}){_SUFFIX}{separator}{value}", _is_setting)
     yield _Rule(_NAME_HINT, rf"<\w{{0,40}}?{_NAME}>" + _token(r"[^<>\n]+") + "</")
     yield _Rule("pass|identified", rf"{_START}(?:password|passphrase|identified by) {_QUOTED}")
+    # {"name": "DB_PASSWORD", "value": "VALUE"}, or the same in YAML
+    label = rf"(?:name|key)(?:{_QUOTE})?[:=] *(?:{_QUOTE})?[\w.-]{{0,80}}?(?:{_NAME}|{_HEADER})"
+    field = rf"(?:{_QUOTE})?,?{_GAP}(?:{_QUOTE})?value{separator}"
+    yield _Rule("value", label + _SUFFIX + field + value)
+    constant = rf"{_QUOTE}\w{{0,80}}?(?:{_NAME}{_SUFFIX}|_key|_salt){_QUOTE}"
+    yield _Rule("define", rf"define ?\(\s*{constant} *,{_GAP}{_QUOTED}")  # PHP
+    monitor = r"(?-i:MONITOR)[ \t]+\S{1,256}[ \t]+\d+[ \t]+\S{1,256}[ \t]+"  # upsmon.conf(5)
+    yield _Rule("monitor", monitor + _value())
     # These names also have harmless values, and so has a sentence.
     vague = r"(?<!public.)(?<!public)(?<!pub)(?:key|auth|session(?:_?id)?|signature)"
     yield _Rule("key|auth|session|signature", vague + separator + value, _is_opaque)
@@ -295,8 +310,8 @@ def replace_secret_forms(text: str) -> str:
     """Replace the value of everything in a text that has the form of a secret."""
     if "PRIVATE KEY-----" in text:
         text = re.sub(PRIVATE_KEY, REDACTED, text)
-    # A line that ends with a comma or a colon continues on the next.
-    lines = re.split(r"(?<![,:])\n", text) if "\n" in text else [text]
+    # A line continues on the next after a comma or a colon, and before the value of a YAML entry.
+    lines = re.split(r"(?<![,:])\n(?![ \tE]*value:)", text) if "\n" in text else [text]
     return "\n".join(
         _replace_cached(line) if len(line) <= _LONGEST_CACHED else _replace_in_line(line)
         for line in lines

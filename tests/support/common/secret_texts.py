@@ -45,6 +45,14 @@ FORMS = (
     "PGPASSWORD=@S psql",
     "password: @S",
     "password=p@ss!@S",
+    "    client-key-data: @S",
+    '{"user": {"client-key-data": "@S"}}',
+    '{"name": "DB_PASSWORD", "value": "@S"}',
+    "env [{'name': 'TZ', 'value': 'UTC'}, {'name': 'API_TOKEN', 'value': '@S'}]",
+    "- name: DB_PASSWORD\n  value: @S",
+    "MONITOR ups@192.0.2.5 1 monuser @S primary",
+    "define( 'DB_PASSWORD', '@S' );",
+    'define("NONCE_SALT","@S");',
     "\x1b[1mtoken\x1b[0m=\x1b[32m@S\x1b[0m",
 )
 """``@S`` stands for the secret."""

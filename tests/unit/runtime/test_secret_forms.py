@@ -1,6 +1,7 @@
 """``mask`` finds secrets of many forms, and leaves commands, messages and JSON intact."""
 
 import json
+import re
 import shlex
 import time
 
@@ -8,7 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from blackstart.runtime.redaction import mask, mask_record, register_secret, without_secrets
+from blackstart.runtime.redaction import (
+    mask,
+    mask_log_line,
+    mask_record,
+    register_secret,
+    without_secrets,
+)
 from tests.support.common.secret_texts import FORMS
 
 ENCODINGS = (
@@ -52,6 +59,10 @@ ORDINARY = (
     "scenarios/test_shop.py::TestToken::test_refresh",
     "public key: 3xAmPl3K3yTh4tIsPubl1cAndL0ng0000000000000=",
     'blackstart_check{verdict="pass",check="token_expiry"} 1',
+    '{"name": "DB_PASSWORD_FILE", "value": "db.txt"}',
+    "- name: DB_PASSWORD\n  valueFrom: {}\n- name: TZ\n  value: UTC",
+    "define('DB_HOST', 'localhost');",
+    "client-certificate-data: LS0tLS1CRUdJTiBDRVJU",
 )
 
 
@@ -85,6 +96,52 @@ def test_json_stays_valid(form):
         assert json.loads(masked).keys() == {"message", "note", "n"}
 
 
+@pytest.mark.parametrize("convert", [mask, mask_log_line])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "http://192.0.2.5:8080/users/me@example.org",
+        "http://[2001:db8::5]:8080/me@example.org",
+        "https://nas.example.org:8443/avatar@2x.png",
+        "http://nas:8080/users/me@example.org",
+        "http://nas:8080/@me",
+        "postgres://db:5432/shop?user=me@example.org",
+        "docker run -v secret:/etc/app:ro shop",
+        "podman run --volume=db_password:/run/db:Z shop",
+        "docker compose exec -u www-data:www-data app ls",
+        "docker-compose -f shop.yml run --rm --user www-data:staff app",
+    ],
+)
+def test_ports_paths_and_groups_are_kept(convert, text):
+    assert convert(text) == text
+    assert without_secrets(text.split()) == text.split()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "http://me:<a/b>@nas/",
+        "http://me:<1234>@nas/",
+        "http://me:<8080/Tulips>@nas/",
+        "http://me:<8080/tulips>@nas/",
+        "postgres://jo.doe:<12/ab/Cd+e>@db/shop",
+        "http://me:<p@ss/word>@nas/",
+        "http://me:<p@ss>@192.0.2.5:8080/users/me@example.org",
+        "http://192.0.2.5:8080/fetch/http://me:<tulips>@nas/",
+        "curl -u me:<8080/tulips> http://nas/",
+        "docker compose exec app curl -u www-data:<www-data> http://nas/",
+        'MONITOR ups@nas 1 monuser "<two words>" secondary',
+    ],
+)
+def test_only_the_marked_password_is_masked(text):
+    assert mask(re.sub("[<>]", "", text)) == re.sub("<.*>", "<secret>", text)
+
+
+def test_value_in_data_is_masked_by_the_name_beside_it():
+    data = [{"value": "two words", "name": "DB_PASSWORD"}, {"name": "TZ", "value": "UTC"}]
+    assert [entry["value"] for entry in without_secrets(data)] == ["<secret>", "UTC"]
+
+
 def test_arguments_and_headers_in_data_are_masked():
     data = {"argv": ["curl", "-u", "me:zq1"], "headers": [("Cookie", "zq2")], "auth": ["me", "zq3"]}
     assert "zq" not in json.dumps(without_secrets(data))
@@ -103,10 +160,17 @@ def test_registered_secret_does_not_match_the_placeholder():
 
 @pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
-    "unit", ["a", "token=", "password='", "//a:", "'", "\\", "mysql ", "[", " "]
+    "unit",
+    [
+        *("a", "token=", "password='", "//a:", "'", "\\", "mysql ", "[", " ", "//a:80/a", "/a"),
+        *("name: token ", "name:", "define('", "define( ", "MONITOR a 1 ", "secret:/a:"),
+        "docker run -u a:b ",
+    ],
 )
 def test_time_is_linear(unit):
-    text = "password token mysql -u @ ? cookie auth eyj ! " + unit * (40_000 // len(unit))
+    text = "password token mysql -u @ ? cookie auth eyj ! value define monitor " + unit * (
+        40_000 // len(unit)
+    )
     began = time.process_time()
     mask(text)
     assert time.process_time() - began < 3
