@@ -25,6 +25,7 @@ from blackstart.model.hypervisors.guest_tools import GuestId
 from blackstart.model.hypervisors.incus_guests import INCUS_CLI, MAY_ASK, split_id
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced_seconds, timeout_factor
+from blackstart.runtime.redaction import mask_and_shorten
 
 HOST_S = paced_seconds(15)
 """The time allowed for ``pct`` or ``qm`` itself, on top of the command's timeout."""
@@ -116,7 +117,7 @@ class GuestCommandRunner:
         before, ran, after = stderr.rpartition(_RAN)
         status = after.partition("\n")[0].strip()
         if not ran or not status.isdecimal():
-            reason = " ".join(stderr.split())[-300:] or f"exit {result.exit_code}"
+            reason = mask_and_shorten(stderr, keep_end=True) or f"exit {result.exit_code}"
             raise Rejected(f"{host}: {self.node} cannot run a command in this guest: {reason}")
         if int(status) == _TIMED_OUT:
             raise TimedOut(late, stdout=stdout, stderr=before)
@@ -185,7 +186,8 @@ def _parse_agent_output(host: str, text: str, late: str) -> tuple[str, str]:
     try:
         answer = json.loads(text[text.index("{") :])
     except ValueError:
-        raise Rejected(f"{host}: the guest agent's answer is not JSON: {text[:120]!r}") from None
+        excerpt = mask_and_shorten(text, 120)
+        raise Rejected(f"{host}: the guest agent's answer is not JSON: {excerpt!r}") from None
     if not answer.get("exited"):
         raise TimedOut(late)
     if answer.get("out-truncated") or answer.get("err-truncated"):

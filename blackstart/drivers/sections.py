@@ -24,7 +24,7 @@ from blackstart.errors import Rejected, TimedOut
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced_seconds, timeout_factor
-from blackstart.runtime.redaction import mask_output
+from blackstart.runtime.redaction import mask_and_shorten, mask_output
 
 KILL_AFTER_S = 1
 LOGIN_S = paced_seconds(15)
@@ -178,6 +178,11 @@ class ShellScriptFile:
 class UnexpectedOutputError(ValueError):
     """A section printed unexpected output, which the message quotes."""
 
+    @classmethod
+    def quoting(cls, output: str) -> UnexpectedOutputError:
+        """Return an error whose message is the start of the output, without secrets."""
+        return cls(mask_and_shorten(output, 120))
+
 
 def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
     """Parse output that must be the one line ``yes`` or ``no``.
@@ -185,7 +190,7 @@ def parse_yes_no(lines: tuple[str, ...], yes: str, no: str) -> bool:
     Raises ``UnexpectedOutputError``.
     """
     if lines not in ((yes,), (no,)):
-        raise UnexpectedOutputError(repr(lines)[:120])
+        raise UnexpectedOutputError.quoting(repr(lines))
     return lines == (yes,)
 
 
@@ -384,4 +389,5 @@ def _section_error(
     if status not in section.statuses:
         text = " ".join(mask_output("\n".join(stderr)).split())
         return f"exit {status}{': ' if text else ''}{text[:200]}"
-    return next((line[-200:] for line in stderr if _DENIED.fullmatch(line)), None)
+    denied = next(filter(_DENIED.fullmatch, stderr), None)
+    return denied and mask_and_shorten(denied, 200, keep_end=True)

@@ -64,7 +64,7 @@ def parse_mounts(lines: Iterable[str]) -> list[MountEntry]:
     for line in filter(None, lines):
         source, path, fstype, options, *_ = line.split(" ")
         if not path.startswith("/"):
-            raise ValueError(repr(line)[:80])
+            raise ValueError(repr(line))
         entries.append(MountEntry(unescape(source), unescape(path), fstype, (*options.split(","),)))
     return entries
 

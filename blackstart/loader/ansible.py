@@ -19,6 +19,7 @@ from blackstart.loader.document import UnreadableYamlError, YamlDocument, read_y
 from blackstart.loader.file import format_problems, read_text_file
 from blackstart.model.values.encodings import find_markdown_fences, find_stray_characters
 from blackstart.model.values.ip_addresses import family
+from blackstart.runtime.redaction import mask_and_shorten
 
 MOST_HOSTS = 256
 MOST_GROUPS = 1000
@@ -173,7 +174,7 @@ def _parse_host_line(line: str, number: int) -> tuple[str, Variables]:
         ) from None
     for word in words:
         if "=" not in word:
-            what = f"the variable '{word[:40]}' has no value"
+            what = f"the variable '{mask_and_shorten(word, 40)}' has no value"
             raise UnreadableYamlError(number, f"{what}; write NAME=VALUE, and one host per line")
     said = dict(word.partition("=")[::2] for word in words)
     return pattern, _connection_variables(said)

@@ -36,6 +36,7 @@ from blackstart.model.values.encodings import (
     find_stray_characters,
     stray_problem,
 )
+from blackstart.runtime.redaction import mask
 
 # Values that YAML parsers disagree on are rejected: numbers that YAML 1.1 reads as octal,
 # sexagesimal or grouped must be quoted. Merge keys and tags, which YAML 1.2
@@ -89,7 +90,7 @@ def format_value_for_error(value: object, path: Path) -> str:
         return "the value"
     text = str(value).lower() if isinstance(value, bool) else str(value)
     text = repr(value) if isinstance(value, str) else text
-    text = text.encode("ascii", "backslashreplace").decode()
+    text = mask(text).encode("ascii", "backslashreplace").decode()
     return text if len(text) <= 60 else f"{text[:57]}..."
 
 

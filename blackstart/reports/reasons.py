@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from blackstart.runtime.redaction import mask
+
 MAX_LENGTH = 300
 _LOG_METADATA = re.compile(
     r'(?<!\S)(?:(?:ts?|time|timestamp)="?\d{4}-\S+|(?:caller|source)=\S+:\d+'
@@ -20,7 +22,7 @@ def without_log_metadata(reason: str) -> str:
 
 def shorten_reason(reason: str, limit: int = MAX_LENGTH) -> str:
     """Shorten a reason: first by its consequences, then in the middle, as the error ends a line."""
-    text = without_log_metadata(reason)
+    text = without_log_metadata(mask(reason))
     if len(text) > limit:
         text = text.partition(_CONSEQUENCES)[0]
     if len(text) <= limit:

@@ -46,6 +46,7 @@ from blackstart.reports.colours import COLOURS
 from blackstart.reports.questions import row_lines, rows_of_boot
 from blackstart.reports.reboot_verdict import fit_verdict
 from blackstart.runtime.invocation import blackstart_command, program_command
+from blackstart.runtime.redaction import mask
 from blackstart.ui.terminal import LABEL_WIDTH, Line, count_rows, print_lines
 
 
@@ -556,7 +557,7 @@ def _changed_service_lines(report: VerifyReport, limits: ReportLineLimits) -> It
 
 def _truncate(text: str, limits: ReportLineLimits) -> str:
     """Return the text as one line that fits its rows; an ellipsis replaces the rest."""
-    text = printable(text).replace("\r\n", " ").replace("\n", " ")
+    text = printable(mask(text)).replace("\r\n", " ").replace("\n", " ")
     if limits.rows is None or count_screen_rows(text) <= limits.rows:
         return text
     text = text[: limits.rows * WIDTH]

@@ -21,6 +21,7 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.upgrades.model import PendingGuestUpgrade, summarise_upgrade_size
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.runtime.redaction import mask
 from blackstart.ui.terminal import print_line, print_lines
 
 LONGEST_LINE = 400
@@ -235,7 +236,7 @@ def show_outcomes(console: Console, ended: Mapping[str, GuestUpgradeOutcome]) ->
         rest = [(label, it) for label in reasons for it in reasons[label] if it not in headline]
         details = (*rest, *outcome.trial.lines())
         print_lines(
-            console, ((label, shorten(text, LONGEST_LINE), "bold") for label, text in details)
+            console, ((label, shorten(mask(text), LONGEST_LINE), "bold") for label, text in details)
         )
 
 

@@ -33,6 +33,7 @@ from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_and_shorten
 
 EFFECT_S = paced(30.0)
 DEFAULT_STOP_S = 10
@@ -85,7 +86,7 @@ class _ContainerFault(SingleServiceFault):
             return _ContainerState(*json.loads(output))
         except (ValueError, TypeError):
             raise Rejected(
-                f"{self.target}: {self.engine} inspect printed {output[:120]!r}"
+                f"{self.target}: {self.engine} inspect printed {mask_and_shorten(output, 120)!r}"
             ) from None
 
     def read_prior_state(self, site: SiteDrivers) -> Mapping[str, Any]:

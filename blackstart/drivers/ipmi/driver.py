@@ -28,7 +28,7 @@ from blackstart.errors import (
 )
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.pace import paced
-from blackstart.runtime.redaction import redact
+from blackstart.runtime.redaction import drop_partial_line, redact
 
 PACKET_S = min(paced(1.5), 3.0)
 """The timeout of each login packet. With a longer one, pyghmi drops responses that came in time."""
@@ -322,8 +322,8 @@ def _read_and_close(file: IO[bytes]) -> str:
     with file:
         file.seek(0)
         text = _to_plain_text(file.read(MOST))
-        left = "\n[truncated: further output was not kept]\n" if file.read(1) else ""
-        return text + left
+        note = "[truncated: further output was not kept]\n"
+        return drop_partial_line(text) + note if file.read(1) else text
 
 
 def _to_plain_text(text: bytes) -> str:

@@ -56,6 +56,7 @@ from blackstart.model.values.observed import (
     unknown_record,
 )
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_and_shorten
 
 _SH = ShellScriptFile(__file__)
 
@@ -413,7 +414,8 @@ def _parse_disks(
     rows = [line.split(" ", 5) for line in answer.lines if line.strip()]
     wrong = [" ".join(row) for row in rows if len(row) != 6]
     if wrong:
-        return Observed(source=source, error=f"the output could not be parsed: {wrong[0][:120]}")
+        excerpt = mask_and_shorten(wrong[0], 120)
+        return Observed(source=source, error=f"the output could not be parsed: {excerpt}")
     found = tuple(
         LibvirtDomainDisk(
             domain=domain,

@@ -26,7 +26,7 @@ from blackstart.drivers.https import (
 from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import DriverError, PortWithoutTlsError, Rejected, Unreachable, UsageError
 from blackstart.pace import paced
-from blackstart.runtime.redaction import register_secret
+from blackstart.runtime.redaction import mask_and_shorten, register_secret
 
 CONNECT_S = paced(8.0)
 """The connect timeout, including the TLS handshake.
@@ -206,5 +206,5 @@ def _explain_auth_error(text: str) -> str:
 def _summarize_body(text: str) -> str:
     """Shorten a response body to one line; for an HTML page, use only its title."""
     title = _TITLE.search(text)
-    words = " ".join((title[1] if title else text).split())
+    words = mask_and_shorten(title[1] if title else text, WORDS + 1)
     return words if len(words) <= WORDS else f"{words[:WORDS]}…"

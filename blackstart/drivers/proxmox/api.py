@@ -41,6 +41,7 @@ from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable, Usag
 from blackstart.model.repairs.units import start_units
 from blackstart.model.results.cause import PROXMOX_API
 from blackstart.pace import paced, timeout_factor
+from blackstart.runtime.redaction import mask_and_shorten
 
 CONNECT_S = paced(2.0)
 # A node waits up to 10 s for a guest's agent and then reports that itself.
@@ -130,7 +131,8 @@ class _ProxmoxNodeClient:
             raise
         self._idle.put((backend, session))
         if isinstance(answer, dict) and isinstance(answer.get("errors"), bytes):
-            raise TypeError(answer["errors"][:80])  # proxmoxer's way to return what is not JSON
+            # This is how proxmoxer returns a body that is not JSON.
+            raise TypeError(mask_and_shorten(repr(answer["errors"]), 80))
         return answer
 
     def close(self) -> None:

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from blackstart.model.hosts.storage import MultiDiskPool, RaidArray
+from blackstart.runtime.redaction import mask_and_shorten
 
 SYNOLOGY = "system: Synology"
 """The line that follows the arrays of a Synology NAS."""
@@ -49,7 +50,7 @@ def read_arrays(lines: Sequence[str]) -> tuple[RaidArray, ...]:
         elif found and (working := _WORK.search(line)):
             found[-1] = found[-1].model_copy(update={"work": working[1]})
     if lines and not lines[0].startswith("Personalities"):
-        raise ValueError(lines[0][:80])
+        raise ValueError(mask_and_shorten(lines[0], 80))
     return tuple(found)
 
 
@@ -57,5 +58,5 @@ def read_pool(line: str) -> MultiDiskPool:
     """Parse a storage pool's health from a ``KIND HEALTH NAME`` line. Raises ``ValueError``."""
     kind, health, name = line.split(None, 2)
     if kind not in ("zfs", "btrfs", "lvm") or not health.isupper():
-        raise ValueError(line[:80])
+        raise ValueError(mask_and_shorten(line, 80))
     return MultiDiskPool(kind=kind, name=name, health=health)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+from blackstart.runtime.redaction import mask_and_shorten
+
 _STOPS = re.compile(
     "|".join(
         (
@@ -51,7 +53,7 @@ def find_boot_stop_line(console: str) -> str:
         if _GOES_ON.search(line):
             found = ""
         elif not found and _STOPS.search(line):
-            found = " ".join(line.split())[:200]
+            found = mask_and_shorten(line, 200)
     return found
 
 

@@ -26,6 +26,7 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.observe.clusters.kind import ClusterKind
 from blackstart.observe.clusters.kinds import all_kinds
 from blackstart.observe.clusters.software import PROGRAMS, parse_software
+from blackstart.runtime.redaction import mask_and_shorten
 
 ABSENT = "no such cluster"
 _FORBIDDEN = "requests are forbidden"
@@ -95,7 +96,7 @@ def _parse_kind(kind: ClusterKind, answers: Mapping[str, ScriptSectionOutput]) -
     try:
         clusters = [*kind.parse({name: answer.lines for name, answer in own.items()})]
     except (ValueError, LookupError, TypeError, AttributeError) as problem:
-        clusters = [_unreadable(kind, f"could not parse the output: {str(problem)[:80]}")]
+        clusters = [_unreadable(kind, mask_and_shorten(f"could not parse the output: {problem}"))]
     yield from clusters
 
 

@@ -10,6 +10,7 @@ from urllib.parse import SplitResult, parse_qsl, urlsplit
 
 from blackstart.errors import UsageError
 from blackstart.model.values.ip_addresses import address_or_none
+from blackstart.runtime.redaction import mask_and_shorten, mask_log_line
 
 PROXMOX_PORT = 8006
 _HOST = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,252}")
@@ -76,12 +77,12 @@ def parse_ssh_destination(text: str, option: str = "--host") -> tuple[str, str, 
     with suppress(ValueError):
         return _validate_user(user, option), str(IPv6Address(place.strip("[]"))), None
     host, colon, port = place.rpartition(":") if ":" in place else (place, "", "")
-    plain = host.strip("[]")
+    plain, excerpt = host.strip("[]"), mask_and_shorten(text, 80)
     if not (_HOST.fullmatch(host) or (host.startswith("[") and ApiEndpoint(plain, 0).ip)):
-        what = f"{option}: {text[:80]!r} is not a valid host"
+        what = f"{option}: {excerpt!r} is not a valid host"
         raise UsageError(f"{what}; write it as root@192.0.2.21 or root@[2001:db8::21]:2222")
     if colon and not (port.isdecimal() and 0 < int(port[:6]) < 65536):
-        raise UsageError(f"{option}: {text[:80]!r} has an invalid port; use a port from 1 to 65535")
+        raise UsageError(f"{option}: {excerpt!r} has an invalid port; use a port from 1 to 65535")
     return _validate_user(user, option), plain, int(port) if colon else None
 
 
@@ -103,7 +104,7 @@ def parse_libvirt_url(text: str) -> LibvirtUrl:
     if driver not in _LIBVIRT_DRIVERS:
         raise UsageError(f"--libvirt: unsupported URL scheme ({parts.scheme or 'none'}); {example}")
     if not place:
-        raise UsageError(f"--libvirt: {text.strip()[:80]} has no host; {example}")
+        raise UsageError(f"--libvirt: {mask_and_shorten(text, 80)} has no host; {example}")
     if transport not in _OVER_SSH:
         raise UsageError(f"--libvirt: hosts are read over ssh, not {transport or 'TLS'}; {example}")
     if parts.path != "/system":
@@ -121,7 +122,8 @@ def parse_libvirt_url(text: str) -> LibvirtUrl:
 
 def _validate_user(text: str, option: str) -> str:
     if text and not _USER.fullmatch(text):
-        raise UsageError(f"{option}: {text[:80]!r} is not a user name; write it as root@192.0.2.21")
+        excerpt = mask_log_line(f"{text}@").removesuffix("@")[:80]  # the @ marks a password
+        raise UsageError(f"{option}: {excerpt!r} is not a user name; write it as root@192.0.2.21")
     return text
 
 

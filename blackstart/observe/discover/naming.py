@@ -13,6 +13,7 @@ from ruamel.yaml import YAML
 
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredGuest
 from blackstart.model.site.sections import hostname
+from blackstart.runtime.redaction import mask
 
 MOST = 63
 _OTHER = re.compile(r"[^a-z0-9-]+")
@@ -66,5 +67,5 @@ def dump_yaml(data: Mapping[str, Any], indent: int = 0) -> str:
 
 def one_line(text: str) -> str:
     """Make text safe for a YAML comment: a single line, printable, and limited in length."""
-    words = " ".join("".join(char if char.isprintable() else " " for char in text).split())
+    words = " ".join("".join(char if char.isprintable() else " " for char in mask(text)).split())
     return words if len(words) <= LONGEST_COMMENT else f"{words[:LONGEST_COMMENT]}..."

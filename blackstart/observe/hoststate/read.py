@@ -46,6 +46,7 @@ from blackstart.observe.hoststate.subjects.units import lacks_systemd, section_w
 from blackstart.observe.hoststate.subjects.workloads import needs_probe
 from blackstart.observe.hoststate.unsaved import parse_unsaved_changes
 from blackstart.pace import paced, timeout_factor
+from blackstart.runtime.redaction import mask_and_shorten
 from blackstart.secrets import resolve_path
 
 MAX_BYTES = 4 << 20
@@ -108,7 +109,8 @@ def _parse_subject(subject: HostStateTopic, output: HostScriptOutput) -> Observe
     except UnreadableHostStateError as unreadable:
         return unreadable.error.as_part(source)
     except (ValueError, LookupError, TypeError) as error:
-        return StateReadError(f"could not parse the output: {str(error)[:80]}").as_part(source)
+        excerpt = mask_and_shorten(str(error), 80)
+        return StateReadError(f"could not parse the output: {excerpt}").as_part(source)
 
 
 def _is_second_read(baseline: HostState | None, earlier: HostState | None) -> bool:

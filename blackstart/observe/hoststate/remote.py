@@ -20,6 +20,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.model import StateReadError
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask
 
 TIMEOUT_S = paced(240.0)
 NO_PYTHON = StateReadError.unavailable("Python 3.9 or newer is not installed")
@@ -113,6 +114,6 @@ def _parse_report(result: CommandResult) -> dict[str, Any] | StateReadError:
     try:
         report: dict[str, Any] = json.loads(result.stdout.rpartition(_MARK)[2])
     except ValueError:
-        last = "".join(result.stderr.strip().splitlines()[-1:])[:200]
+        last = mask(result.stderr).strip().rpartition("\n")[2][:200]
         return StateReadError(f"the reader failed: {last or f'exit {result.exit_code}'}")
     return report

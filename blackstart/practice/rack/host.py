@@ -19,6 +19,7 @@ from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import Say
 from blackstart.runtime.directories import SITE_VARIABLE
 from blackstart.runtime.location import caller_environment, caller_prefix, give_to_caller
+from blackstart.runtime.redaction import mask_and_shorten
 
 # Debian package -> a file or command that it brings.
 NEEDED = {
@@ -99,7 +100,7 @@ def _run_apt_get(words: Sequence[str], log: Path, environment: Mapping[str, str]
                 timeout=APT_TIMEOUT_S,
                 log=log,
                 env=environment,
-                line=lambda text: say(text[:60]),
+                line=lambda text: say(mask_and_shorten(text, 60)),
             )
         except RackError:
             told = log.read_text("utf-8", errors="replace")

@@ -25,6 +25,7 @@ from blackstart.practice.rack.phases import Say
 from blackstart.practice.rack.reachability import readiness_ports
 from blackstart.practice.rack.topology import RackGuest, RackMachine, RackTopology
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.redaction import mask
 
 # --- Diagnose why machines and guests of a rack do not answer.
 
@@ -139,7 +140,7 @@ def _parse_diagnosis(text: str) -> Mapping[str, tuple[str, str]]:
 
 def _one_line(text: str) -> str:
     """Join messages into one line, keeping only the end if it is too long."""
-    joined = "; ".join(line.strip() for line in text.split("\n") if line.strip())
+    joined = "; ".join(line.strip() for line in mask(text).split("\n") if line.strip())
     return joined if len(joined) <= SAID_CHARACTERS else f"... {joined[-SAID_CHARACTERS:]}"
 
 
@@ -229,7 +230,7 @@ def wait_until_ready(
     while missing:
         watch.record_unready_hosts(missing)
         first, lacking = next(iter(missing.items()))
-        lacking = lacking[:LACKING_CHARACTERS]
+        lacking = mask(lacking)[:LACKING_CHARACTERS]
         say(
             f"all {count} hosts answer, waiting for {first} ({lacking})"
             f"{watch.format_remaining_time()}"

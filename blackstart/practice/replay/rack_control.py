@@ -29,6 +29,7 @@ from blackstart.model.values.encodings import decode
 from blackstart.practice.replay.model import Changes, IncidentDrill, ScriptStep
 from blackstart.practice.replay.records import ReplayDrillResult, ReplayVerifyResult
 from blackstart.runtime.invocation import module_command, pytest_command
+from blackstart.runtime.redaction import mask_and_shorten
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.runtime.signals import child_environment, deferring_signals
 
@@ -320,4 +321,4 @@ def parse_drill_summary(summary: Mapping[str, Any]) -> ReplayDrillResult:
 
 
 def _output_tail(done: subprocess.CompletedProcess[str]) -> str:
-    return " ".join(f"{done.stdout} {done.stderr}".split())[-SAID:] or "no output"
+    return mask_and_shorten(f"{done.stdout} {done.stderr}", SAID, keep_end=True) or "no output"

@@ -64,6 +64,7 @@ from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
 from blackstart.practice.simulation.oom import run_oom_command
 from blackstart.practice.simulation.plain_hosts import run_plain_host_command
 from blackstart.practice.simulation.world import SERVING, WATCHED_S, SimulatedSiteState
+from blackstart.runtime.redaction import mask
 
 RESTORED_AFTER_S = 20.0
 OK = CommandResult(0, "", "")
@@ -111,7 +112,7 @@ class NotSimulated(DriverError):
     """Raised when the simulation does not support a command, so nothing can be concluded."""
 
     def __init__(self, host: str, line: str) -> None:
-        shown = line if len(line) <= 200 else f"{line[:199]}…"
+        shown = line if len(line) <= 200 else f"{mask(line)[:199]}…"
         super().__init__(
             f"{host}: the simulation does not support this command (it may work on a real host): "
             f"{shown}"

@@ -45,6 +45,7 @@ from blackstart.predict.forecast.past_boots import (
     UnitRestartTiming,
     Unusual,
 )
+from blackstart.runtime.redaction import mask
 
 BOOTS = 6
 RESTARTS = 5
@@ -145,7 +146,7 @@ def _read_host_boots(runner: CommandRunner, inventory: Inventory, host: str) -> 
     try:
         return Observed(source=_journal_source(host), value=read_past_boots(answers, names))
     except (ValueError, LookupError, OverflowError) as error:
-        reason = str(error).partition("\n")[0][:80]
+        reason = mask(str(error)).partition("\n")[0][:80]
         return unknown_fact(
             _journal_source(host),
             f"could not parse the systemd journal ({reason}); please report this",

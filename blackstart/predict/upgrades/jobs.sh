@@ -14,7 +14,8 @@ dpkg-query -W -f '${db:Status-Status}\t${Package}:${Architecture}\t${Version}\t$
 apt-mark showmanual
 
 #: logs
-docker logs --tail 5 "$1" 2>&1 | cut -c-1000
+docker logs --tail 5 "$1" 2>&1 |
+    awk 'length($0) > 1000 { $0 = substr($0, 1, 1000); sub(/[^ ]*$/, "") } 1'
 
 #: receive
 # DIRECTORY, then FILE OFFSET LENGTH for each piece on standard input. Safe to repeat.
@@ -75,7 +76,10 @@ sed -nE 's/^debconf \(developer\): <-- INPUT (high|critical) ([^ ]+).*/\2/p' log
     sed -n "\\|^Name: $question\$|,/^\$/p" /var/cache/debconf/config.dat 2>/dev/null |
         grep -q '^Flags:.*seen' || echo "question $question"
 done
-words() { grep -av '^debconf (developer): ' log | cut -c-1000; }
+words() { # cuts long lines between words, because part of a secret cannot be masked
+    grep -av '^debconf (developer): ' log |
+        awk 'length($0) > 1000 { $0 = substr($0, 1, 1000); sub(/[^ ]*$/, "") } 1'
+}
 words | grep -a -m 1 -B 12 -A 3 '^dpkg: error' | sed 's/^/error /'
 words | tail -n 12 | sed 's/^/last /'
 

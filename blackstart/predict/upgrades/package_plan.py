@@ -284,7 +284,7 @@ def _apt_changes(
                 renamed=bool(renamed),
             )
         elif line.startswith("Inst "):
-            raise UnexpectedOutputError(mask(line)[:120])
+            raise UnexpectedOutputError.quoting(line)
 
 
 def _related_packages(fields: Mapping[str, str], relation: str) -> list[str]:

@@ -32,6 +32,7 @@ from blackstart.reports import verify as result
 from blackstart.runtime.directories import own_checks_path, site_path
 from blackstart.runtime.invocation import pytest_command
 from blackstart.runtime.processes import start_process
+from blackstart.runtime.redaction import mask
 from blackstart.runtime.shipped import PACKAGE, is_source_copy
 from blackstart.runtime.signals import child_environment
 from blackstart.ui.progress import last_step, showing_progress
@@ -231,7 +232,7 @@ def _raise_without_findings(done: subprocess.CompletedProcess[str], file: Path) 
         said = _collection_errors(done.stdout) or _setup_errors(done.stdout)
         raise UsageError(said or done.stderr.strip() or done.stdout.strip())
     if not file.exists():
-        raise Unproven(f"{INCOMPLETE}\n{(done.stdout + done.stderr)[-2000:].strip()}")
+        raise Unproven(f"{INCOMPLETE}\n{mask(done.stdout + done.stderr)[-2000:].strip()}")
 
 
 def _pytest_settings(checks: Path, scratch: str) -> list[str]:

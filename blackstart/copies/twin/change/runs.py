@@ -24,6 +24,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced
 from blackstart.predict.upgrades.file_transfer import FileTransferArchive
 from blackstart.predict.upgrades.jobs import SHELL
+from blackstart.runtime.redaction import mask
 
 SH = ShellScriptFile(__file__)
 DIRECTORY = "/var/cache/blackstart-change"
@@ -60,7 +61,8 @@ class _ChangeScriptProcess(TwinChangeProcess):
         state, _, value = answer.partition(" ")
         if answer != self._last and (text := self._session.run_once(SH("output"))):
             self.output.clear()
-            self.output.extend(line[:LONGEST_LINE] for line in text.splitlines())
+            for line in text.splitlines():
+                self.output.append(mask(line)[:LONGEST_LINE] if len(line) > LONGEST_LINE else line)
         self._last = answer
         self.exit_code = int(value) if state == "ended" else None
         return state in ("ended", "lost")

@@ -7,4 +7,5 @@ sleep 1
 chmod 700 script && script=$PWD/script && cd && BLACKSTART_TWIN=@NAME@ "$script" </dev/null
 
 #: output
-tail -c 1000000 "$jobs/change/log" 2>/dev/null || :
+# A line that the limit cuts is dropped, because part of a secret cannot be masked.
+{ echo; tail -c 1000000 "$jobs/change/log" 2>/dev/null; } | tail -c 1000000 | tail -n +2

@@ -21,7 +21,8 @@ awk '/^Unpacking / { u++ } /^Setting up / { c++ }
 # shellcheck disable=SC2154 # the prologue sets jobs
 awk '/^dpkg: error/ { exit }
     /^(Preparing to unpack|Unpacking|Setting up|Removing|Processing triggers for) / { n = 0; next }
-    NF && !/^(debconf \(developer\): |sudo: unable to resolve)/ { line[++n] = substr($0, 1, 1000) }
+    length($0) > 1000 { $0 = substr($0, 1, 1000); sub(/[^ ]*$/, "") }
+    NF && !/^(debconf \(developer\): |sudo: unable to resolve)/ { line[++n] = $0 }
     END { for (i = n > 20 ? n - 19 : 1; i <= n; i++) print line[i] }' "$jobs/packages/log"
 
 #: kernel_errors

@@ -30,6 +30,7 @@ from blackstart.model.snapshots.cluster import (
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.pace import paced_seconds
+from blackstart.runtime.redaction import mask_and_shorten
 
 NAME = "ceph"
 _QUERY_S = 10
@@ -80,7 +81,7 @@ class _CephCommandResult:
         if self.status in _TIMED_OUT:
             return f"no answer within {paced_seconds(_QUERY_S)} s"
         summary = re.search(r"(?:Error E[A-Z]+: |(?=\[errno )|(?=Error ))(.+)", self.text)
-        return summary[1][:200] if summary else f"exit {self.status}"
+        return mask_and_shorten(summary[1], 200) if summary else f"exit {self.status}"
 
 
 class _CephHostOutput:

@@ -25,6 +25,7 @@ from blackstart.model.snapshots.cluster import (
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.rules import join_names
+from blackstart.runtime.redaction import mask_and_shorten
 
 NAME = "longhorn"
 _LOCAL_NODE = "longhorn_node"
@@ -252,7 +253,9 @@ def _parse(sections: Mapping[str, Lines]) -> Iterator[Cluster]:
     unread = {"lists_all_members": False, "is_dormant": not local}
     tag, _, reason = "".join(sections[NAME][-1:]).partition("|")
     if tag == "error":
-        yield _cluster(local, error=f"kubectl get: {reason[:200] or 'failed'}", **unread)
+        yield _cluster(
+            local, error=f"kubectl get: {mask_and_shorten(reason, 200) or 'failed'}", **unread
+        )
     elif tag == "unavailable":
         gap = ClusterVisibilityGap(
             text=reason, fix="log in as root to a control plane node that has kubectl"

@@ -71,7 +71,7 @@ def parse_boot_commands(lines: Lines) -> tuple[BootCommand, ...]:
         elif kind == "act" and len(words) >= 2:
             rows.append(words)
         elif kind != "volatile":
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return tuple(
         BootCommand(file=origin, program=program, words=tuple(words))
         for file, program, *words in rows

@@ -31,7 +31,7 @@ def read_boot_files(listed: Iterable[list[str]], lines: Lines) -> tuple[BootFile
     """
     results = {path: (state, why) for state, path, why in (f"{it} ".split(" ", 2) for it in lines)}
     if not all(path.startswith("/") for path in results):
-        raise UnexpectedOutputError(lines[0][:80])
+        raise UnexpectedOutputError.quoting(lines[0])
     found = []
     for kind, release, path in listed:
         state, reason = results.get(

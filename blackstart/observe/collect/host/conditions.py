@@ -36,7 +36,7 @@ def read_conditions(lines: Lines) -> tuple[UnmetUnitCondition, ...]:
         unit = next((part for part in file.removesuffix(".d").split("/") if ".service" in part), "")
         word, _, key = text.partition(" ")
         if not unit or ("=" not in text and word != "reset"):
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         unit = unit.removesuffix(".d")
         if word == "reset":
             taken = f"{key}=" if key else "Condition"
@@ -54,7 +54,7 @@ def parse_passphrase_prompts(lines: Lines) -> tuple[BootPasswordPrompt, ...]:
     """Parse the services that prompt for a passphrase from ``UNIT FILE`` lines."""
     pairs = [line.split(" ", 1) for line in lines]
     if not all(unit.endswith(".service") and file.startswith("/") for unit, file in pairs):
-        raise UnexpectedOutputError(lines[0][:80])
+        raise UnexpectedOutputError.quoting(lines[0])
     return tuple(BootPasswordPrompt(unit=unit, file=file) for unit, file in pairs)
 
 

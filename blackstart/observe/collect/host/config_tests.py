@@ -81,7 +81,7 @@ def _parse_test_results(lines: Lines) -> Iterator[tuple[str, str, bool]]:
             continue
         match = _LINE.fullmatch(line)
         if match is None:
-            raise UnexpectedOutputError(mask_log_line(line)[:80])
+            raise UnexpectedOutputError.quoting(mask_log_line(line))
         result, unit, message = match[1], match[2], clean_message(match[3])
         if result == "unchecked":
             yield unit, message, False

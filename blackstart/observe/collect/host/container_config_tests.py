@@ -60,7 +60,7 @@ def parse_container_config_tests(lines: Lines) -> ContainerConfigTests:
             continue
         match = _LINE.fullmatch(line)
         if match is None:
-            raise UnexpectedOutputError(clean_message(line)[:80])
+            raise UnexpectedOutputError.quoting(clean_message(line))
         result, name, message = match[1], match[2], clean_message(match[3])
         if result == "tested":
             tested.add(name)

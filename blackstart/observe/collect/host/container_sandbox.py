@@ -421,7 +421,8 @@ def run(pid: str, network: str, *command: str) -> int:
     signal.signal(signal.SIGTERM, lambda *_: os.kill(child, signal.SIGKILL))
     os.close(writer)
     with open(reader, "rb") as output:
-        os.write(2, re.sub(rb"[^\n\t -~]", b"?", output.read(MAX_OUTPUT)))
+        text = output.read(MAX_OUTPUT) + output.readline(MAX_OUTPUT)  # finish the last line
+        os.write(2, re.sub(rb"[^\n\t -~]", b"?", text))
         while output.read(MAX_OUTPUT):
             pass
     status = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])

@@ -33,7 +33,7 @@ from blackstart.model.hosts.docker import (
 from blackstart.model.values.located import FileLine
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines
-from blackstart.runtime.redaction import mask_output
+from blackstart.runtime.redaction import mask_and_shorten, mask_output
 
 # --- When a container started, relative to its engine
 
@@ -252,7 +252,7 @@ def read_starters(lines: Lines) -> tuple[ContainerStarterUnit, ...]:
     for line in lines:
         file, _, text = line.partition(":")
         if not file.startswith("/"):
-            raise ValueError(line[:80])
+            raise ValueError(mask_and_shorten(line, 80))
         rows.setdefault(file, []).append(text)
     return tuple(_parse_starter_unit(file, texts) for file, texts in rows.items())
 

@@ -75,7 +75,7 @@ def parse_unsynced_datasets(lines: Lines, mounts: Sequence[MountedFilesystem]) -
     is_writable = {}
     for line in lines:
         if (row := _DATASET_LINE.fullmatch(line)) is None:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         is_writable[row[2]] = row[1] == "off"
     mount_points = defaultdict(list)
     for mount in mounts:
@@ -138,7 +138,7 @@ def parse_unsafe_disks(lines: Lines) -> Settings:
     definitions = defaultdict(list)
     for line in lines:
         if (match := _DISK_LINE.fullmatch(line)) is None:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         definitions[match[1]].append(match[2])
     disks: list[tuple[str, str]] = []
     for source, texts in definitions.items():

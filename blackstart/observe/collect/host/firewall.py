@@ -197,7 +197,7 @@ def _split_output(lines: Lines) -> tuple[_HostNetwork, list[tuple[str, dict[str,
         elif kind in _OF_HOST:
             host.lines[kind].append(rest)
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return host, files
 
 

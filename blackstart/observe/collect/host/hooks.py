@@ -113,7 +113,7 @@ def read_hooks(lines: Lines) -> tuple[SystemSettingCommand, ...]:
         elif kind == "value":
             values.setdefault(file, set()).update(words)
         elif kind not in (*_KINDS, "closed"):
-            raise UnexpectedOutputError(kind[:80])
+            raise UnexpectedOutputError.quoting(kind)
     found = []
     blocks: dict[str, str] = {}
     for kind, file, *words in rows:

@@ -82,7 +82,7 @@ def read_loader(lines: Lines) -> BootLoader:
         elif kind == "grub":
             grub.append(rest)
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return BootLoader(named=named, grub=tuple(grub))
 
 
@@ -92,7 +92,7 @@ def parse_menu_timeouts(lines: Lines) -> tuple[GrubMenuTimeout, ...]:
     for line in lines:
         match = _LINE.match(line)
         if match is None:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         found += [
             GrubMenuTimeout(file=match[1], line=int(match[2]), text=text, seconds=int(seconds))
             for text, seconds in _TIMEOUT.findall(match[3])

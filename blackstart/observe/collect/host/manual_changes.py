@@ -77,7 +77,7 @@ def opens_volumes_in_initrd(lines: Lines) -> bool:
 def _validate_early_lines(lines: Lines) -> Lines:
     for line in lines:
         if line != OPENS and not re.fullmatch(r"name \S*", line):
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return lines
 
 
@@ -102,7 +102,7 @@ def read_iscsi(lines: Lines) -> tuple[IscsiSession, ...]:
     for line in lines:
         target, startup, *disks = line.split()
         if startup not in STARTUPS or not all(disk.startswith("/dev/") for disk in disks):
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         found.append(IscsiSession(target=target, startup=startup, disks=tuple(disks)))
     return tuple(found)
 
@@ -117,14 +117,14 @@ def parse_leftover_programs(lines: Lines) -> ManuallyStartedProcesses:
         return ManuallyStartedProcesses()
     word, *processes = lines[0].split()
     if word != "left":
-        raise UnexpectedOutputError(lines[0][:80])
+        raise UnexpectedOutputError.quoting(lines[0])
     left, files = {}, []
     for line in lines[1:]:
         listens = _LISTENS.match(line)
         if line.startswith("/"):
             files.append(line)
         elif listens is None:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         elif not _LOOPBACK.match(listens[1]):
             for name, process in _PROGRAM.findall(listens[2]):
                 if process in processes and name not in _SSH_PROGRAMS:

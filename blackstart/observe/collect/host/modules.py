@@ -25,7 +25,7 @@ def _parse_module_lines(lines: Lines) -> Iterator[tuple[str, str, str]]:
     for line in lines:
         match = _MODULE.match(line)
         if match is None:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         yield names.setdefault(match[3].replace("-", "_"), match[3]), match[1], match[2]
 
 

@@ -24,6 +24,7 @@ from blackstart.observe.collect.host.subject import (
     Rows,
     derive_fact,
 )
+from blackstart.runtime.redaction import mask_and_shorten
 
 LINK_DIRECTORIES = (
     *("/etc/systemd/network", "/run/systemd/network", "/usr/local/lib/systemd/network"),
@@ -201,7 +202,7 @@ def _parse_json_list(lines: Sequence[str]) -> list[dict[str, Any]]:
     """Parse a JSON list; older versions of iproute2 print nothing for an empty one."""
     found = json.loads("".join(lines) or "[]")
     if not isinstance(found, list):
-        raise ValueError(f"expected a JSON list, got {found!r:.40}")
+        raise ValueError(f"expected a JSON list, got {mask_and_shorten(repr(found), 40)}")
     return found
 
 

@@ -62,7 +62,7 @@ def read_podman(lines: Lines) -> tuple[PodmanContainer, ...]:
             continue
         fields = [field.replace("<no value>", "") for field in line.split("|")]
         if len(fields) != len(_FIELDS) + 1 or not number:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         name, policy, removed, infra, unit, manager, toolbox, by = fields
         found.append(
             PodmanContainer(

@@ -42,7 +42,7 @@ def parse_runtime_only_settings(lines: Lines) -> tuple[UnsavedSetting, ...]:
         is_policy = kind == "policy"
         kind = "route" if is_policy else kind
         if kind not in SETTINGS or not text:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         found.append(UnsavedSetting(kind=kind, text=text, is_policy=is_policy))
     return tuple(dict.fromkeys(found))
 

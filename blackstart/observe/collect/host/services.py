@@ -87,7 +87,7 @@ def parse_rejected_units(lines: Lines) -> tuple[InvalidSystemdUnit, ...]:
         elif planned or _REFUSED.fullmatch(line) or line.startswith(_RUNTIME_MASK):
             continue
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         found.setdefault(item.unit, item)
     return tuple(it for it in found.values() if f"{_RUNTIME_MASK}{it.culprit}" not in lines)
 
@@ -125,7 +125,7 @@ def parse_changed_services(lines: Lines) -> tuple[ServiceWithChangedFiles, ...]:
         elif match := _REPLACED.fullmatch(line):
             replaced[match[1]].append(match[2])
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     found = []
     for unit, places in sorted(uses.items()):
         newer = [

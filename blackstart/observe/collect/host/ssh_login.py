@@ -138,7 +138,7 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
         return SshLoginAfterReboot.model_validate({"state": lines[0] if lines else "absent"})
     kind, *words = lines[0].split()
     if kind != "login" or len(words) != 5:
-        raise UnexpectedOutputError(lines[0][:80])
+        raise UnexpectedOutputError.quoting(lines[0])
     login = _SshdLoginContext(words[0], words[1], words[2], words[3], words[4])
     for line in lines[1:]:
         kind, _, rest = line.partition(" ")
@@ -152,7 +152,7 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
         elif kind == "config":
             login.config[key].append(value)
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     obstacles = tuple(
         SshLoginObstacle(problem=it, setting=key) for it, key in _login_obstacles(login)
     )

@@ -164,7 +164,7 @@ def unreadable_host(host: str, error: str | DriverError) -> HostFactsWithVotes:
 
 def _require_single_word(lines: Lines) -> str:
     if len(lines) != 1 or len(lines[0].split()) != 1:
-        raise UnexpectedOutputError(repr(lines)[:120])
+        raise UnexpectedOutputError.quoting(repr(lines))
     return lines[0]
 
 
@@ -180,7 +180,7 @@ def _parse_uptime(lines: Lines) -> float:
     try:
         return float(lines[0].split()[0])
     except (IndexError, ValueError):
-        raise UnexpectedOutputError(repr(lines)[:120]) from None
+        raise UnexpectedOutputError.quoting(repr(lines)) from None
 
 
 def _parse_system_state(lines: Lines) -> str:
@@ -271,4 +271,4 @@ def _parse_quorum_number(lines: Lines, what: str) -> int:
         name, colon, rest = line.partition(":")
         if colon and name.strip() == what and rest.split()[:1] and rest.split()[0].isdigit():
             return int(rest.split()[0])
-    raise UnexpectedOutputError(f"no {what} in {' '.join(lines)[:80]!r}")
+    raise UnexpectedOutputError.quoting(f"no {what} in {' '.join(lines)!r}")

@@ -31,6 +31,7 @@ from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.mounts import read_devices
 from blackstart.observe.collect.host.subject import FactParser, Files, HostFactTopic, Lines, Rows
+from blackstart.runtime.redaction import mask_and_shorten
 
 _SH = ShellScriptFile(__file__)
 _LSBLK = ("lsblk", "-J", "-l", "-o", "PATH,TYPE,FSTYPE,UUID,LABEL,PARTUUID,PARTLABEL,TRAN")
@@ -152,7 +153,7 @@ def _group_by_file(lines: Lines) -> dict[str, dict[int, str]]:
     for line in lines:
         match = _ROW.match(line)
         if match is None:
-            raise ValueError(line[:80])
+            raise ValueError(mask_and_shorten(line, 80))
         plain = _LVM_WORD.sub(lambda word: word[1] or "", match[3])
         found.setdefault(match[1], {})[int(match[2])] = plain
     return found

@@ -18,6 +18,7 @@ from blackstart.drivers.timeouts import observe
 from blackstart.errors import Rejected
 from blackstart.model.results.cause import FindingRootCause, needs_root_cause, no_systemd_cause
 from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.runtime.redaction import mask_and_shorten
 
 # --- Parsing the files that the boot script sends, with their names and line numbers
 
@@ -56,7 +57,8 @@ def read_files(lines: Sequence[str]) -> Mapping[str, Rows]:
         whole = f"{open_row}\r{line}" if open_row else line
         match = _ROW.match(whole)
         if match is None or name not in found:
-            raise IncompleteFileTransferError(f"{name or 'the first line'}: {whole[:80]!r}")
+            excerpt = mask_and_shorten(whole, 80)
+            raise IncompleteFileTransferError(f"{name or 'the first line'}: {excerpt!r}")
         if not whole.endswith("|"):
             open_row = whole
             continue

@@ -38,7 +38,7 @@ def read_upgrades(lines: Lines) -> PackageVersions:
             case ["client", name, image, built]:
                 clients.append(DockerApiContainer(name=name, image=image, built=built))
             case words if words != ["confined"]:
-                raise UnexpectedOutputError(line[:80])
+                raise UnexpectedOutputError.quoting(line)
     return PackageVersions(
         installed=versions["installed"],
         due=versions["due"],

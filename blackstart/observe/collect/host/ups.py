@@ -65,7 +65,7 @@ def read_ups(lines: Lines) -> tuple[MonitoredUps, ...]:
     for line in lines:
         kind, name, order, *status = line.split()
         if kind != "ups":
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
         monitored.append(
             MonitoredUps(name=name, status=tuple(status), keeps_order=order == "stays")
         )
@@ -100,7 +100,7 @@ def read_power(lines: Lines) -> HostPowerConfig:
         elif blocks:
             blocks[-1].append(line)
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return HostPowerConfig(
         software=tuple(map(_parse_ups_software, blocks)),
         wake_scripts=tuple(
@@ -383,7 +383,7 @@ def read_shutdowns(lines: Lines) -> tuple[float, ...]:
         try:
             boot, at_us = str(entry["_BOOT_ID"]), int(entry["__MONOTONIC_TIMESTAMP"])
         except (KeyError, TypeError):
-            raise UnexpectedOutputError(str(entry)[:80]) from None
+            raise UnexpectedOutputError.quoting(str(entry)) from None
         if entry.get("MESSAGE_ID") == _SHUTDOWN_BEGUN:
             begun[boot] = at_us
             took.pop(boot, None)

@@ -23,7 +23,7 @@ def parse_volatile_directories(lines: Lines) -> tuple[VolatileDirectory, ...]:
                     VolatileDirectory(path=path, first_s=first_s, last_s=last_s, uptime_s=uptime_s)
                 )
             case _:
-                raise UnexpectedOutputError(line[:80])
+                raise UnexpectedOutputError.quoting(line)
     return tuple(found)
 
 

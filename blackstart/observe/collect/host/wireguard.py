@@ -79,7 +79,7 @@ def _parse_configurations(lines: Lines) -> dict[str, _WireGuardConfig]:
         elif interface:
             found[interface].lines.append("".join(line.split()))
         else:
-            raise UnexpectedOutputError(line[:80])
+            raise UnexpectedOutputError.quoting(line)
     return {name: it for name, it in found.items() if not any(map(_NOT_COMPARABLE.match, it.lines))}
 
 
@@ -89,7 +89,7 @@ def _unsaved_peers(
     if not saved and lines_with_tag(lines, "unavailable"):
         return  # only root may list peers, but there is no interface
     if unexpected := next((it for it in lines if "\t" not in it), ""):
-        raise UnexpectedOutputError(unexpected[:80])
+        raise UnexpectedOutputError.quoting(unexpected)
     live = kernel_settings.WIREGUARD.parse(
         HostScriptOutput({"wireguard": ScriptSectionOutput(lines)})
     )

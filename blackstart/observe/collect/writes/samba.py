@@ -46,12 +46,12 @@ def _parse_json(text: str) -> Iterator[NasClientOpenFile]:
 
 def _parse_text(lines: Sequence[str]) -> Iterator[NasClientOpenFile]:
     if not any(line.startswith("Samba version") for line in lines):
-        raise UnexpectedOutputError(f"smbstatus printed {' '.join(lines)[:120]!r}")
+        raise UnexpectedOutputError.quoting(f"smbstatus printed {' '.join(lines)!r}")
     clients = {match[1]: _address(match[2]) for line in lines if (match := _SESSION.match(line))}
     for line in (line for line in lines if " DENY_" in line):
         match = _OPEN.match(line)
         if match is None:
-            raise UnexpectedOutputError(f"smbstatus printed {line[:120]!r}")
+            raise UnexpectedOutputError.quoting(f"smbstatus printed {line!r}")
         if int(match["mask"], 16) & _WRITE_ACCESS:
             yield _served_file(clients.get(match["pid"], ""), match["share"], match["name"])
 

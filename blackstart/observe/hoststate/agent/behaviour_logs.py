@@ -17,7 +17,7 @@ from datetime import datetime
 from itertools import islice, takewhile
 
 from blackstart.observe.hoststate.agent.containers import DOCKER_SOCKET
-from blackstart.observe.hoststate.agent.jobs import Json
+from blackstart.observe.hoststate.agent.jobs import Json, cut_between_words
 
 START_S = 120
 MOST_ENTRIES = 2500
@@ -56,7 +56,7 @@ def summarise(entries: Iterable[Entry], *, since: float, has_start: bool) -> Jso
             kind = kinds.setdefault(
                 _NUMBER.sub("", text[:LONGEST_LINE]), {"first_at": at, "times": []}
             )
-            kind |= {"line": text[:LONGEST_LINE], "is_marked": is_marked}
+            kind |= {"line": cut_between_words(text, LONGEST_LINE), "is_marked": is_marked}
             kind["details"] = _continuation(ordered[index : index + 4])
             if not kind["times"] or at - kind["times"][-1] >= 0.95:
                 kind["times"] = [*kind["times"][1 - MOST_TIMES :], round(at, 2)]
@@ -69,7 +69,7 @@ def summarise(entries: Iterable[Entry], *, since: float, has_start: bool) -> Jso
 def _continuation(entries: Sequence[Entry]) -> list[str]:
     """Return the lines that complete the first one: after a colon, or around an indented line."""
     (at, first, _), *rest = entries
-    lines = [text[:LONGEST_LINE] for time, text, _ in rest if time - at < 0.1]
+    lines = [cut_between_words(text, LONGEST_LINE) for time, text, _ in rest if time - at < 0.1]
     if lines and lines[0].startswith((" ", "\t")):
         return [*takewhile(lambda line: not _TIME.search(line[:60]), lines)]
     return lines[:1] if first.rstrip().endswith(":") else []
@@ -167,7 +167,8 @@ def _docker_entries(container: str, query: str, timeout_s: float | None = None) 
         response = connection.getresponse()
         if response.status != 200:
             raise OSError("its logging driver cannot be read")
-        text = response.read(MOST_LINES * LONGEST_LINE).decode(errors="replace")
+        data = response.read(MOST_LINES * LONGEST_LINE) + response.readline(MOST_BYTES)
+    text = data.decode(errors="replace")
     offset = time.time() - time.monotonic()
     return [
         (datetime.fromisoformat(f"{stamp}+00:00").timestamp() - offset, line, False)
@@ -182,7 +183,7 @@ def read_pod_log(directory: str, start: float) -> Json:
         raise OSError("the kubelet has no log of it")
     path, most = max(paths, key=os.path.getmtime), MOST_LINES * LONGEST_LINE // 4
     with open(path, "rb") as file:
-        beginning = _pod_entries(file.read(most))
+        beginning = _pod_entries(file.read(most) + file.readline(MOST_BYTES))
         is_cut = file.seek(max(os.path.getsize(path) - most, 0)) > 0
         entries = _pod_entries(file.read(most)) if is_cut else beginning
     is_rotated = bool(glob.glob(f"{glob.escape(path)}.*"))

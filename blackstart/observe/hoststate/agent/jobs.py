@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import select
 import signal
 import socket
@@ -134,7 +135,13 @@ def _serve(jobs: Mapping[str, Job], channel: socket.socket) -> None:
 def describe_error(error: BaseException) -> str:
     """Return an error's message without numbers and file names."""
     text = getattr(error, "strerror", None) or str(error) or type(error).__name__
-    return str(text)[:120]
+    return cut_between_words(str(text), 120)
+
+
+def cut_between_words(text: str, limit: int) -> str:
+    """Shorten a text without splitting a word, because part of a secret cannot be masked."""
+    words = re.match(r'(?s).*[\s"]', text[:limit]) if len(text) > limit else [text]
+    return words[0] if words else "..."
 
 
 def enter_root(pid: int) -> None:

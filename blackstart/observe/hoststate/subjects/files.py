@@ -20,6 +20,7 @@ from blackstart.observe.hoststate.subject import (
     Lines,
     UnreadableHostStateError,
 )
+from blackstart.runtime.redaction import mask_and_shorten
 
 _SH = ShellScriptFile(__file__)
 _DIGEST = re.compile(r"\\?([0-9a-f]{64})  (/.*)")
@@ -33,7 +34,7 @@ def _parse_file_digests(lines: Lines) -> dict[str, str]:
         elif "Permission denied" in line:
             raise UnreadableHostStateError("reading all of /etc requires root")
         elif "No such file" not in line:
-            raise UnreadableHostStateError(line[:80])
+            raise UnreadableHostStateError(mask_and_shorten(line, 80))
     if not digests:
         raise UnreadableHostStateError("no file in /etc could be read")
     return digests
