@@ -47,11 +47,13 @@ from blackstart.model.values.durations import format_duration
 
 
 def find_ending(drill: DrillContext) -> FaultEnding:
-    """Return how the fault ended. Until the revert, only problems are recorded as judgements."""
+    """Return how the fault ended, from the judgements that were recorded until the revert."""
     if not drill.is_injected:
         return FaultEnding.NOT_INJECTED
     problems = [
-        problem for problem in drill.log.verdicts if not _is_one_service_down(drill, problem)
+        problem
+        for problem in drill.log.verdicts
+        if problem.verdict is not Verdict.PASS and not _is_one_service_down(drill, problem)
     ]
     if not problems:
         return FaultEnding.COMPLETED

@@ -3,3 +3,5 @@
 ADDRESSES_RETURN = "addresses-return"
 CAME_BACK = "came-back"
 FAILOVER = "failover"
+REBOOT_COMMAND_WARNING = "reboot-command"
+"""A passed judgement that reports show as a warning."""

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.invariant_names import CAME_BACK
+from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -97,10 +97,16 @@ def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
         yield f"{unmeasured[0].upper()}{unmeasured[1:]}."
     yield from (f"DHCP: {line}." for line in describe_dhcp_servers(summary))
     yield from (f"Warning: {text}." for server in summary.dhcp for text in server.warnings)
+    yield from (f"Warning: {text}." for text in _command_warnings(summary))
+
+
+def _command_warnings(summary: DrillSummary) -> Iterator[str]:
+    return (item.reason for item in summary.invariants if item.name == REBOOT_COMMAND_WARNING)
 
 
 def warnings_of(summary: DrillSummary) -> Iterator[str]:
     """Yield each difference that may be intended, and each service that came back late."""
+    yield from _command_warnings(summary)
     for host in summary.hosts:
         yield from (f"{host.host}: {row.details}" for row in host.rows if row.result == "warning")
     for server in summary.dhcp:
