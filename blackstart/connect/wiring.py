@@ -42,7 +42,7 @@ from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.reboot_command import RebootCommandStarter
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError
-from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login, subject
+from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login
 from blackstart.model.site.census import with_census_additions, with_hypervisors
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.placement import with_placement
@@ -481,11 +481,16 @@ def _create_probe_session(
 
 
 def _create_ping_session(
-    inventory: Inventory, runner: CommandRunner, node: str
+    inventory: Inventory, runner: CommandRunner, addresses: Mapping[str, str]
 ) -> ProbeRunnerProtocol:
+    from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
     from blackstart.observe.probes.plan import host_probes
     from blackstart.observe.probes.runner import ProbeRunner
 
-    name = subject("node", node)
-    probes = [probe for probe in host_probes(inventory, runner, {}) if probe.subject == name]
+    hosts = {probe.subject: probe for probe in host_probes(inventory, runner, {})}
+    timeout_s, sockets = inventory.probing.timeout, IcmpEchoSocket()
+    probes = [
+        hosts.get(name) or IcmpProbe(f"icmp {name}", name, address, timeout_s, sockets)
+        for name, address in addresses.items()
+    ]
     return ProbeRunner(probes, SystemClock(), rate_hz=1.0)

@@ -108,8 +108,11 @@ class RunningProgram(Protocol):
     def wait(self, timeout_s: float) -> CommandResult | None:
         """Return the program's result, or ``None`` if it still runs after the timeout."""
 
-    def close(self) -> None:
-        """Kill the program and its children, unless it has ended."""
+    def partial_output(self) -> Sequence[str]:
+        """Return the stdout and stderr of a program that has not finished."""
+
+    def terminate(self, grace_s: float) -> bool:
+        """Send SIGTERM to the process group; return false if it needed SIGKILL as well."""
 
 
 class Clock(Protocol):
@@ -544,8 +547,8 @@ class SiteDrivers:
     facts: FactsSource
     probes: Callable[[], ProbeRunnerProtocol]
     """Creates a new session of the site's probes."""
-    pings: Callable[[str], ProbeRunnerProtocol]
-    """Creates a session that only pings one node, once a second."""
+    pings: Callable[[Mapping[str, str]], ProbeRunnerProtocol]
+    """Creates a session that only pings, once a second. It takes the address of each subject."""
     start_reboot_command: Callable[[str], RunningProgram]
     """Starts a node's ``reboot_command``. Raises ``DriverError``."""
     leases: Callable[[], Mapping[str, Observed[DhcpLeaseTestResult]]]

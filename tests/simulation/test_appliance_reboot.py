@@ -3,6 +3,7 @@
 import math
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +18,7 @@ from blackstart.loader.inventory import parse
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.snapshot import SimulatedGuardFacts
 from blackstart.practice.simulation.world import SimulatedSiteState
+from blackstart.reports.drill.key_points import remarks_on_test
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.harness import Harness
@@ -75,11 +77,12 @@ def proof(harness):
 
 
 class ScriptedCommand:
-    """A command that ends with ``result``, or never, and runs ``effect`` after a delay."""
+    """A command that ends with ``result`` after ``runs_s``, or never; ``effect`` has a delay."""
 
-    def __init__(self, harness, result, effect=None, delay_s=0.0):
+    def __init__(self, harness, result, effect=None, delay_s=0.0, runs_s=0.0):
         self.result = result
-        self.is_closed = False
+        self.is_terminated = False
+        self._runs_s = runs_s
         self._clock = harness.world.clock
         self._effect = effect
         self._delay_s = delay_s
@@ -87,6 +90,7 @@ class ScriptedCommand:
 
     def _start(self, node):
         due_at = self._clock.now + self._delay_s
+        self._ends_at = self._clock.now + self._runs_s
 
         def run_effect():
             if self._effect and self._clock.now >= due_at:
@@ -98,14 +102,23 @@ class ScriptedCommand:
         return self
 
     def wait(self, timeout_s):
-        return self.result
+        return self.result if self._clock.now >= self._ends_at else None
 
-    def close(self):
-        self.is_closed = True
+    def partial_output(self):
+        return ["Really reboot? [y/N] ", ""]
+
+    def terminate(self, grace_s):
+        self.is_terminated = True
+        return True
 
 
 def silence_router(world, seconds):
-    world.nodes["router"].up_at = world.clock.now + seconds
+    silence(world, seconds, "router")
+
+
+def silence(world, seconds, *nodes):
+    for node in nodes:
+        world.nodes[node].up_at = world.clock.now + seconds
 
 
 def test_reboot_by_command_passes_and_names_its_evidence(tmp_path):
@@ -128,7 +141,101 @@ def test_late_reboot_passes_although_its_command_hangs_or_fails(tmp_path, result
     harness = harness_of(tmp_path)
     command = ScriptedCommand(harness, result, lambda: harness.world.restart("router"), 70.0)
     assert run(harness) == "pass"
-    assert command.is_closed
+    assert command.is_terminated is (result is None)
+    assert ("1 warning" in output(harness)) is (result is None)
+
+
+def test_command_may_finish_after_the_boot_without_adding_to_the_recovery_time(tmp_path):
+    headlines = []
+    for runs_s in (0.0, 115.0):
+        harness = harness_of(tmp_path / str(runs_s))
+        restart = partial(harness.world.restart, "router")
+        command = ScriptedCommand(harness, CommandResult(0, "", ""), restart, runs_s=runs_s)
+        assert run(harness) == "pass"
+        assert not command.is_terminated
+        headlines.append(output(harness).partition("(budget")[0])
+    assert headlines[0] == headlines[1]
+
+
+@pytest.mark.parametrize(
+    ("result", "text"),
+    [
+        (None, "did not finish (Really reboot? [y/N]), and got SIGTERM"),
+        (CommandResult(1, "", "cannot uncordon"), "exited with code 1 (cannot uncordon)"),
+    ],
+)
+def test_unfinished_command_is_a_warning_in_the_result_and_the_report(tmp_path, result, text):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, result, lambda: harness.world.restart("router"))
+    assert run(harness) == "pass"
+    assert f"warning the reboot command of router {text}" in output(harness)
+    summary = stored_summary(harness.drills / "one")
+    assert summary.compared
+    assert any(text in remark for remark in remarks_on_test(summary))
+
+
+def test_verdict_quotes_the_prompt_of_a_command_that_waits(tmp_path):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, None)
+    assert run(harness) == "unproven"
+    assert "Really reboot? [y/N]" in stored_summary(harness.drills / "one").reason
+
+
+def test_plan_and_result_show_the_command_without_its_secrets(tmp_path):
+    command = {"run": "curl -u admin:tulips-in-may http://10.0.0.1/reboot"}
+    harness = harness_of(tmp_path, inventory_of({**COMMAND, "reboot_command": command}))
+    run(harness, name="plan", plan_only=True)
+    plan = " ".join(harness.watcher.notes)
+    run(harness)
+    for text in (plan, output(harness)):
+        assert "curl -u admin:<secret> http://10.0.0.1/reboot" in text
+
+
+def test_outage_of_another_node_is_reported(tmp_path):
+    harness = harness_of(tmp_path)
+    ScriptedCommand(harness, CommandResult(0, "", ""), lambda: silence(harness.world, 12, "server"))
+    assert run(harness) == "unproven"
+    assert "blast-radius [router]: another machine went silent: server missed" in output(harness)
+
+
+@pytest.mark.parametrize(("reboots_later", "verdict"), [(False, "unproven"), (True, "pass")])
+def test_silence_of_every_machine_is_no_reboot(tmp_path, reboots_later, verdict):
+    harness = harness_of(tmp_path)
+    world = harness.world
+    ScriptedCommand(harness, None, lambda: silence(world, 7, "router", "server"), 5.0)
+    if reboots_later:
+        lose_link = harness.given.start_reboot_command
+        later = ScriptedCommand(harness, None, lambda: silence(world, 20, "router"), 30.0)
+        harness.given = replace(
+            harness.given, start_reboot_command=lambda node: lose_link(node) and later._start(node)
+        )
+    assert run(harness) == verdict
+    assert ("server did not respond either" in output(harness)) is not reboots_later
+    assert "had no effect" not in output(harness)
+
+
+@pytest.mark.parametrize("server", ["this computer", "behind the router"])
+def test_result_says_if_no_other_machine_could_respond(tmp_path, monkeypatch, server):
+    harness = harness_of(tmp_path)
+    nodes = harness.world.inventory.nodes
+    local = harness.given.circumstances.describe_local_machine()
+    if server == "this computer":
+        machine = local.value.model_copy(update={"addresses": (nodes["server"].address,)})
+        local = local.model_copy(update={"value": machine})
+    else:
+        monkeypatch.setattr(type(local.value), "gateway_to", lambda *_: nodes["router"].address)
+    monkeypatch.setattr(SimulatedGuardFacts, "describe_local_machine", lambda _: local)
+    assert run(harness, waive={"own-path": "a test"}) == "pass"
+    assert "with no other machine to ping" in output(harness)
+
+
+def test_dns_server_on_the_local_network_shows_that_the_link_was_up(tmp_path):
+    servers = {"lan": {"address": "10.0.0.1"}, "pihole": {"address": "10.0.0.53"}}
+    dns = {"servers": servers, "names": {"server.home.test": {"addresses": ["10.0.0.10"]}}}
+    harness = harness_of(tmp_path, inventory_of(dns=dns))
+    ScriptedCommand(harness, None, lambda: silence(harness.world, 20, "router", "server"))
+    assert run(harness) == "pass"
+    assert "pihole responded meanwhile; server missed" in output(harness)
 
 
 @pytest.mark.parametrize(("silent_s", "text"), [(0, "missed no ping"), (1, "missed at most")])
@@ -173,12 +280,14 @@ def test_interrupted_drill_waits_for_the_pending_reboot(tmp_path):
     command = ScriptedCommand(harness, None, lambda: harness.world.restart("router"), 50.0)
 
     def interrupt(timeout_s):
+        command.wait = lambda timeout_s: None
         raise KeyboardInterrupt
 
     command.wait = interrupt
     with pytest.raises(KeyboardInterrupt):
         run(harness)
-    assert command.is_closed
+    assert command.is_terminated
+    assert "got SIGTERM" in output(harness)
     assert harness.world.bitten == ["boot router"]
     assert harness.world.answers_ping("router")
     assert harness.open() == ()
@@ -206,7 +315,7 @@ def test_outage_confirms_the_reboot_if_kubernetes_stays_down(tmp_path):
         facts=lambda: site.facts().model_copy(update={"k3s": None} if harness.world.bitten else {}),
     )
     assert run(harness) != "pass"
-    assert proof(harness).endswith("its Kubernetes Node has reported no new boot ID")
+    assert "its Kubernetes Node has reported no new boot ID" in proof(harness)
 
 
 @pytest.mark.parametrize(

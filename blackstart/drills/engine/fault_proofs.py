@@ -12,6 +12,7 @@ from blackstart.drills.engine.clock import (
 )
 from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.faults.appliance_reboot import ApplianceRebootFault, WrongTargetResult
 from blackstart.drills.faults.base import (
     AFFECTED,
     FaultConfirmation,
@@ -32,6 +33,7 @@ from blackstart.drills.faults.restore.judge import (
     side_effects,
 )
 from blackstart.model.results.host_comparison import service_path
+from blackstart.model.results.invariant_names import REBOOT_COMMAND_WARNING
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 
@@ -54,7 +56,9 @@ class FaultProofRecorder(DrillComponent):
             record(proof.reason, target, proof.detail)
             return
         log.note(proof.detail)
-        if not proof.holds:
+        if isinstance(proof, WrongTargetResult):
+            log.record_unproven(EngineVerdictReason.OUTSIDE_RADIUS, target, proof.detail)
+        elif not proof.holds:
             prefix = "" if isinstance(proof, UnobservedFaultResult) else "the fault had no effect: "
             log.record_unproven(
                 EngineVerdictReason.NO_EFFECT, self.drill.fault.target, prefix + proof.detail
@@ -114,11 +118,26 @@ class FaultProofRecorder(DrillComponent):
         """Report what the undo has started, and fail a drill that would pass because of that."""
         rollback.report_started(self._guests_to_start)
         self._guests_to_start = ()
+        self._record_command_warnings()
         if self.log.has_problem:
             return
         for service in rollback.repairs:
             reason = describe_repair(self.site, undo_host(self.drill.plan), service)
             self._record_service_failure(service.key, reason, log_advice(service))
+
+    def _record_command_warnings(self) -> None:
+        for fault in self.drill.faults:
+            if isinstance(fault, ApplianceRebootFault) and fault.warning:
+                reason = f"{fault.warning}; check whether it left work undone"
+                fault.warning = ""
+                self.log.record_judgement(
+                    Judgement(
+                        name=REBOOT_COMMAND_WARNING,
+                        target=fault.target,
+                        verdict=Verdict.PASS,
+                        reason=reason,
+                    )
+                )
 
     def _record_healing(self, proof: FaultConfirmation) -> None:
         target = self.drill.fault.target

@@ -3,6 +3,8 @@
 The exit code of the command proves nothing: ``ssh router reboot`` fails or hangs when its
 connection drops, and an appliance may go down minutes after a command has succeeded. So the node is
 watched for its whole boot budget, unless the shell could not run the command at all.
+
+The command gets that budget too, because it may have work left, such as uncordoning the node.
 """
 
 from __future__ import annotations
@@ -25,17 +27,26 @@ from blackstart.drills.faults.reboot_watcher import STEADY_S, RebootWatcher, rea
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import CommandResult, RunningProgram, SiteDrivers
 from blackstart.drivers.switches.base import hash_declaration
-from blackstart.drivers.switches.program import quote_output
-from blackstart.drivers.time import wait_for
+from blackstart.drivers.switches.output import quote_output
+from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import Refusal
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.outages.subjects import subjects_at
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask
 
 NOT_RUN_CODES = (126, 127)
 """The exit codes of a shell that could not execute or find a program."""
+DISCONNECT_CODES = (28, 52, 56, 255)
+"""The exit codes of curl and ssh after a reboot has dropped their connection."""
 EXIT_GRACE_S = paced(10.0)
-"""Seconds that a command may run on after its node is back."""
+"""Seconds that a command may run on after its node is back, even beyond the boot budget."""
+TERMINATE_GRACE_S = paced(30.0)
+"""Seconds between SIGTERM and SIGKILL."""
+
+
+class WrongTargetResult(FaultConfirmation):
+    """A negative ``FaultConfirmation``: another machine went down instead of the target."""
 
 
 @dataclass
@@ -45,6 +56,8 @@ class ApplianceRebootFault:
     target: str
     name: str
     off_s: float
+    warning: str = field(default="", init=False)
+    """How the command ended, if it was terminated, or failed although the node rebooted."""
     _cutter: OutletPowerCutter = field(default_factory=OutletPowerCutter, init=False, repr=False)
     _watcher: RebootWatcher | None = field(default=None, init=False, repr=False)
     _command: RunningProgram | None = field(default=None, init=False, repr=False)
@@ -93,6 +106,7 @@ class ApplianceRebootFault:
                 remedy = f"add `reboot_command: {{run: COMMAND}}` below nodes.{target}"
                 raise Refusal([f"reboot: {target} has `ssh: none`; {remedy}"])
             plan = plan.with_parameters({REBOOT_COMMAND: hash_declaration(node.reboot_command)})
+            plan = plan.with_notice(f"runs on this computer: {mask(node.reboot_command.run)}")
         elif node.power_switch is not None:
             plan = replace(
                 plan, manual_undo_commands=(node.power_switch.on_by_hand(target), rescue)
@@ -104,6 +118,7 @@ class ApplianceRebootFault:
         """Start watching the node, and then start the command or cut the power."""
         self._watcher = None
         self._result = None
+        self.warning = ""
         self._watch(site, plan)
         self._injected_wall = site.clock.wall()
         if uses_switches(plan):
@@ -116,7 +131,13 @@ class ApplianceRebootFault:
     def _watch(self, site: SiteDrivers, plan: FaultPlan) -> RebootWatcher:
         if self._watcher is None:
             boot_id = plan.state_before["boot_id"]
-            self._watcher = RebootWatcher(site, self.target, boot_id, plan.planned_downtime_s)
+            self._watcher = RebootWatcher(
+                site,
+                self.target,
+                boot_id,
+                plan.planned_downtime_s,
+                pings_peers=not uses_switches(plan),  # the outlet is evidence too
+            )
             self._cutter.watcher = self._watcher
         return self._watcher
 
@@ -128,49 +149,81 @@ class ApplianceRebootFault:
         budget_s = site.inventory.nodes[self.target].boot_budget
 
         def is_decided() -> bool | None:
-            self._poll_command(site, 0.0)
+            self._poll_command(site)
             watcher.read_boot()
             return watcher.has_rebooted or self._was_not_run or None
 
         site.report_wait(f"waiting up to {budget_s:.0f} s for {self.target} to go down and return")
+        deadline = Deadline.after(site.clock, budget_s)
         wait_for(site.clock, is_decided, bound_s=budget_s)
         if watcher.has_rebooted:
-            self._poll_command(site, EXIT_GRACE_S)
-            return FaultConfirmation(True, watcher.describe_reboot())
+            evidence = (watcher.describe_reboot(), watcher.describe_other_outages())
+            self._finish_command(site, max(deadline.remaining_s(), EXIT_GRACE_S))
+            return FaultConfirmation(True, self._with_command(site, *evidence))
         if self._was_not_run:
-            return FaultConfirmation(False, self._describe_command())
+            return FaultConfirmation(False, self._with_command(site, self._describe_command()))
         if watcher.had_outage and watcher.read_boot() is None:
             silence = f"{self.target} went down, and did not come back within {budget_s:.0f} s"
-            return explain_moved_target(site, plan, UnobservedFaultResult(False, silence))
+            proof = explain_moved_target(site, plan, UnobservedFaultResult(False, silence))
+            return replace(proof, detail=self._with_command(site, proof.detail))
         detail = f"no reboot was seen in {budget_s:.0f} s: {watcher.describe_missing_reboot()}"
-        if self._cuts_power:
-            return FaultConfirmation(False, detail)
-        return FaultConfirmation(False, f"{self._describe_command()}; {detail}")
+        kind = UnobservedFaultResult if watcher.was_all_silent else FaultConfirmation
+        if not watcher.had_outage and (others := watcher.describe_other_outages()):
+            kind, detail = WrongTargetResult, f"another machine went silent: {others}; {detail}"
+        outcome = "" if self._cuts_power else self._describe_command()
+        return kind(False, self._with_command(site, detail, outcome))
+
+    def _with_command(self, site: SiteDrivers, *details: str) -> str:
+        """Join the details that are not empty, and append the command if the fault runs one."""
+        command = site.inventory.nodes[self.target].reboot_command
+        if command is not None and not self._cuts_power:
+            details += (f"command: {mask(command.run)}",)
+        return "; ".join(filter(None, details))
 
     @property
     def _was_not_run(self) -> bool:
         return self._result is not None and self._result.exit_code in NOT_RUN_CODES
 
-    def _poll_command(self, site: SiteDrivers, timeout_s: float) -> None:
+    def _poll_command(self, site: SiteDrivers) -> CommandResult | None:
         """Keep the command's result once it has ended, and show a failure at once."""
-        if self._command is None or self._result is not None:
-            return
-        self._result = self._command.wait(timeout_s)
-        if self._result is not None and not (self._result.ok or self._was_not_run):
-            site.report_wait(f"{self._describe_command()}; the reboot may have begun anyway")
+        if self._command is not None and self._result is None:
+            self._result = self._command.wait(0.0)
+            if self._result is not None and not (self._result.ok or self._was_not_run):
+                site.report_wait(f"{self._describe_command()}; the reboot may have begun anyway")
+        return self._result
+
+    def _finish_command(self, site: SiteDrivers, timeout_s: float) -> None:
+        """Wait for the command after a confirmed reboot, and terminate it after the timeout."""
+        if (command := self._command) is not None and self._poll_command(site) is None:
+            site.report_wait(f"{self.target} is back; its command has {timeout_s:.0f} s to finish")
+            self._result = wait_for(site.clock, lambda: command.wait(0.0), bound_s=timeout_s)
+        if self._result is not None and self._result.exit_code not in (0, *DISCONNECT_CODES):
+            self.warning = self._describe_command()
+        self._end_command(site)
+
+    def _end_command(self, site: SiteDrivers) -> None:
+        """Terminate the command if it still runs, or resume an interrupted termination."""
+        command = self._command if self._result is None else None
+        if command is not None and (self.warning or command.wait(0.0) is None):
+            self.warning = self.warning or f"{self._describe_command()}, and got SIGTERM"
+            site.report_wait(f"waiting up to {TERMINATE_GRACE_S:.0f} s for the command to exit")
+            if not command.terminate(TERMINATE_GRACE_S):
+                self.warning += f", then SIGKILL after {TERMINATE_GRACE_S:.0f} s"
+        self._command = None
 
     def _describe_command(self) -> str:
-        label = f"the reboot command of {self.target}"
         if self._result is None:
-            return f"{label} did not finish"
-        output = quote_output(self._result.stderr or self._result.stdout)
-        return f"{label} exited with code {self._result.exit_code} ({output})"
+            outcome = "did not finish"
+            streams = self._command.partial_output() if self._command else ()
+        else:
+            outcome = f"exited with code {self._result.exit_code}"
+            streams = (self._result.stdout, self._result.stderr)
+        output = "; ".join(quote_output(text) for text in streams if text.strip()) or "no output"
+        return f"the reboot command of {self.target} {outcome} ({output})"
 
     def revert(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """End the command if it still runs, and switch the node's outlet on if it may be off."""
-        if self._command is not None:
-            self._command.close()
-            self._command = None
+        self._end_command(site)
         if uses_switches(plan):
             self._cutter.revert(site, plan)
 

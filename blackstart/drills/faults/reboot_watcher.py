@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
+from itertools import groupby, pairwise
 
 from blackstart.drills.faults.boot_state import BootStatus, try_read_boot
+from blackstart.drills.faults.reboot_peers import PeerWatcher
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.outages.samples import ProbeSample
 from blackstart.model.outages.subjects import subject
+from blackstart.model.values.text import join_first
 
 MIN_LOST_PINGS = 5
 """The pings in a row, one a second, that a node must miss. A network may lose a few."""
@@ -19,6 +21,7 @@ KUBELET_SHARE = 0.9
 UNKNOWN_BOOT = ""
 """Stands for the boot ID of a node that is not a Kubernetes Node."""
 BOOT_AFTER_OUTAGE = "after an outage"
+MAX_NAMES = 5
 
 
 def read_kubernetes_boot_id(site: SiteDrivers, node: str) -> str:
@@ -29,20 +32,25 @@ def read_kubernetes_boot_id(site: SiteDrivers, node: str) -> str:
         return UNKNOWN_BOOT
 
 
+def _failed_runs(samples: tuple[ProbeSample, ...]) -> list[list[ProbeSample]]:
+    return [list(run) for ok, run in groupby(samples, lambda sample: sample.ok) if not ok]
+
+
 def count_lost_in_a_row(samples: tuple[ProbeSample, ...]) -> int:
     """Return the length of the longest run of failed samples."""
-    longest = 0
-    current = 0
-    for sample in samples:
-        current = 0 if sample.ok else current + 1
-        longest = max(longest, current)
-    return longest
+    return max(map(len, _failed_runs(samples)), default=0)
 
 
 class RebootWatcher:
-    """Pings a node from its creation until ``close``, and reports which boot the node is in."""
+    """Pings a node from its creation until ``close``, and reports which boot the node is in.
 
-    def __init__(self, site: SiteDrivers, node: str, old_boot_id: str, off_s: float) -> None:
+    With ``pings_peers``, an outage shows a reboot only if a peer responded meanwhile, or if the
+    node has no peer that could.
+    """
+
+    def __init__(
+        self, site: SiteDrivers, node: str, old_boot_id: str, off_s: float, *, pings_peers: bool
+    ) -> None:
         self.node = node
         self.old_boot_id = old_boot_id
         self._site = site
@@ -51,7 +59,8 @@ class RebootWatcher:
         budget_s = site.inventory.nodes[node].boot_budget
         self._kubelet_deadline = site.clock.monotonic() + off_s + KUBELET_SHARE * budget_s
         self._is_outage_refuted = False
-        self._pings = site.pings(node)
+        self._peers = PeerWatcher(site, node) if pings_peers else None
+        self._pings = site.pings({self._subject: str(site.inventory.nodes[node].address)})
         self._pings.start()
 
     @property
@@ -74,13 +83,42 @@ class RebootWatcher:
         """The seconds for which the node has answered every ping."""
         return self._pings.held(self._subject) or 0.0
 
+    def _witnesses(self) -> dict[str, bool]:
+        """Return whether each witness responded during an outage of the node."""
+        runs = _failed_runs(self._pings.samples(self._subject))
+        outages = [(run[0].at, run[-1].at) for run in runs if len(run) >= MIN_LOST_PINGS]
+        # After a lost link, a peer may respond a moment before the node, so one reply is too few.
+        return {
+            name: any(
+                sum(sample.ok and start <= sample.at <= end for sample in samples)
+                >= MIN_LOST_PINGS - 1
+                for start, end in outages
+            )
+            for name, samples in (self._peers.witnesses() if self._peers else {}).items()
+        }
+
+    @property
+    def was_all_silent(self) -> bool:
+        """Whether the node had an outage, but no witness responded during it."""
+        witnesses = self._witnesses()
+        return self.had_outage and bool(witnesses) and not any(witnesses.values())
+
+    def describe_other_outages(self) -> str:
+        """Describe the outages of other nodes and guests, or return ``""``."""
+        hosts = self._peers.hosts() if self._peers else {}
+        lost = {name: count_lost_in_a_row(samples) for name, samples in hosts.items()}
+        silent = (name for name in lost if lost[name] >= MIN_LOST_PINGS)
+        texts = (f"{name} missed {lost[name]} pings in a row" for name in silent)
+        return join_first(texts, MAX_NAMES)
+
     def read_boot(self) -> BootStatus | None:
         """Return the node's present boot; ``None`` if it is silent, or its kubelet is awaited."""
         if self.responding_s < STEADY_S:
             return None
         if not self.has_rebooted and self.old_boot_id != UNKNOWN_BOOT:
             self._boot_id = read_kubernetes_boot_id(self._site, self.node) or self.old_boot_id
-        if self.had_outage and not self.has_rebooted and not self._is_outage_refuted:
+        is_undecided = not (self.has_rebooted or self._is_outage_refuted)
+        if is_undecided and self.had_outage and not self.was_all_silent:
             if self.old_boot_id == UNKNOWN_BOOT:
                 self._boot_id = BOOT_AFTER_OUTAGE
             elif self._site.clock.monotonic() < self._kubelet_deadline:
@@ -109,12 +147,25 @@ class RebootWatcher:
             f"an outage shows a reboot: {self.node} missed {self.lost_pings} pings in a row, and "
             "responds again"
         )
+        if responded := [
+            name for name, has_responded in self._witnesses().items() if has_responded
+        ]:
+            evidence += f"; {join_first(responded, MAX_NAMES)} responded meanwhile"
+        elif self._peers is not None:
+            evidence += "; a lost connection would look the same, with no other machine to ping"
         if self.old_boot_id == UNKNOWN_BOOT:
             return evidence
         return f"{evidence}; its Kubernetes Node has reported no new boot ID"
 
     def describe_missing_reboot(self) -> str:
         """Describe why a node that responds does not count as rebooted."""
+        if self.was_all_silent:
+            return (
+                f"{self.node} missed {self.lost_pings} pings in a row, but "
+                f"{join_first(self._witnesses(), MAX_NAMES)} did not respond either, so this "
+                f"computer may have lost its connection; if it reaches them through {self.node}, "
+                "connect it and one of them to a separate switch"
+            )
         if self.old_boot_id != UNKNOWN_BOOT:
             return f"the Kubernetes Node of {self.node} still has boot ID {self.old_boot_id}"
         samples = self._pings.samples(self._subject)
@@ -131,6 +182,8 @@ class RebootWatcher:
     def close(self) -> None:
         """Stop pinging."""
         self._pings.stop()
+        if self._peers is not None:
+            self._peers.close()
 
 
 def read_boot_or_watch(

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 from blackstart.drivers.base import PowerState
 from blackstart.drivers.switches.base import PowerOutletDriver, hash_declaration
-from blackstart.drivers.switches.program import quote_output, run_program
+from blackstart.drivers.switches.output import quote_output
+from blackstart.drivers.switches.program import run_program
 from blackstart.errors import Rejected
 from blackstart.model.site.power_switch import PowerCommands
 

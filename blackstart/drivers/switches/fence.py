@@ -13,7 +13,8 @@ from collections.abc import Mapping
 
 from blackstart.drivers.base import CommandResult, PowerState
 from blackstart.drivers.switches.base import PowerOutletDriver, hash_declaration
-from blackstart.drivers.switches.program import quote_output, run_program
+from blackstart.drivers.switches.output import quote_output
+from blackstart.drivers.switches.program import run_program
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.model.site.power_switch import FenceAgent
 

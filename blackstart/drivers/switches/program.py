@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
+import time
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
-from tempfile import TemporaryFile
+from contextlib import closing, suppress
 
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.switches.output import OutputTail
 from blackstart.errors import Rejected, TimedOut
 from blackstart.pace import paced
-from blackstart.runtime.redaction import redact
 
 TIMEOUT_S = paced(45.0)
 """Fence agents allow 20 seconds for a change of state, after their login."""
-OUTPUT_BYTES = 1 << 16
-QUOTED_CHARACTERS = 300
 
 
 class LocalProgram:
@@ -34,26 +33,27 @@ class LocalProgram:
         stdin: str = "",
         secrets: Mapping[str, str] | None = None,
     ) -> None:
-        with ExitStack() as stack:
-            # Files instead of pipes: a background process that inherits a pipe would keep it open.
-            self._stdout = stack.enter_context(TemporaryFile())
-            self._stderr = stack.enter_context(TemporaryFile())
-            try:
-                process = subprocess.Popen(
-                    argv,
-                    stdin=subprocess.PIPE,
-                    stdout=self._stdout,
-                    stderr=self._stderr,
-                    env={**os.environ, **(secrets or {})},
-                    start_new_session=True,
-                )
-            except OSError as error:
-                raise Rejected(f"{label} cannot be started: {error.strerror}") from error
-            self._process = stack.enter_context(process)
-            self._resources = stack.pop_all()
-        assert process.stdin is not None
-        with suppress(BrokenPipeError), process.stdin:
-            process.stdin.write(stdin.encode())
+        self._kill_at: float | None = None
+        self._stdout, self._stderr = OutputTail(), OutputTail()
+        try:
+            self._process = subprocess.Popen(
+                argv,
+                stdin=subprocess.PIPE,
+                stdout=self._stdout.writer,
+                stderr=self._stderr.writer,
+                # With the reading ends, a program that outlives blackstart gets no SIGPIPE.
+                pass_fds=(self._stdout.reader, self._stderr.reader),
+                env={**os.environ, **(secrets or {})},
+                start_new_session=True,
+            )
+        except OSError as error:
+            raise Rejected(f"{label} cannot be started: {error.strerror}") from error
+        finally:
+            os.close(self._stdout.writer)
+            os.close(self._stderr.writer)
+        assert self._process.stdin is not None
+        with suppress(BrokenPipeError), self._process.stdin:
+            self._process.stdin.write(stdin.encode())
 
     def wait(self, timeout_s: float) -> CommandResult | None:
         """Return the program's result, or ``None`` if it still runs after the timeout."""
@@ -61,18 +61,40 @@ class LocalProgram:
             exit_code = self._process.wait(timeout_s)
         except subprocess.TimeoutExpired:
             return None
-        stdout, stderr = (
-            os.pread(file.fileno(), OUTPUT_BYTES, 0).decode(errors="replace")
-            for file in (self._stdout, self._stderr)
-        )
-        return CommandResult(exit_code, stdout, stderr)
+        return CommandResult(exit_code, self._stdout.text(), self._stderr.text())
+
+    def partial_output(self) -> list[str]:
+        """Return stdout and stderr so far, without a last word, which may be half of a secret."""
+        return [re.sub(r"(?<!\S)\S+\Z", "", tail.text()) for tail in (self._stdout, self._stderr)]
+
+    def terminate(self, grace_s: float) -> bool:
+        """Send SIGTERM to the process group; return false if it needed SIGKILL after ``grace_s``.
+
+        A repeated call sends no second SIGTERM, which would interrupt the program's cleanup.
+        """
+        if self._kill_at is None:
+            self._kill_at = time.monotonic() + grace_s
+            self._signal_group(signal.SIGTERM)
+        # The shell may exit before a script that it has started.
+        while self._process.poll() is None or self._signal_group(0):
+            if time.monotonic() >= self._kill_at:
+                self._signal_group(signal.SIGKILL)
+                self._process.wait()
+                return False
+            time.sleep(0.05)
+        return True
 
     def close(self) -> None:
         """Kill the program and its children, unless it has ended. Safe to repeat."""
         if self._process.poll() is None:
-            with suppress(ProcessLookupError):
-                os.killpg(self._process.pid, signal.SIGKILL)
-        self._resources.close()
+            self._signal_group(signal.SIGKILL)
+            self._process.wait()
+
+    def _signal_group(self, number: int) -> bool:
+        with suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._process.pid, number)
+            return True
+        return False
 
 
 def run_program(
@@ -88,8 +110,3 @@ def run_program(
     if result is None:
         raise TimedOut(f"{label} did not finish within {TIMEOUT_S:.0f} s")
     return result
-
-
-def quote_output(text: str) -> str:
-    """Return the end of a program's output as one line, without secrets."""
-    return " ".join(redact(text).split())[-QUOTED_CHARACTERS:] or "no output"

@@ -25,7 +25,7 @@ from blackstart.model.outages.samples import (
     certain_downtime_periods,
     longest_silence_s,
 )
-from blackstart.model.outages.subjects import subject, subjects_of
+from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.imports import IDLE_MIB
@@ -193,14 +193,13 @@ class SimulatedProbeRunner:
     """Probes that sample the simulated site at every tick of its clock."""
 
     world: SimulatedSiteState
-    only: str | None = None
-    """The one subject to probe, instead of all."""
+    only: tuple[str, ...] = ()
+    """The subjects to probe, instead of all."""
     _samples: dict[str, list[ProbeSample]] = field(default_factory=dict)
     _held_since: dict[str, float | None] = field(default_factory=dict)
 
     def start(self) -> None:
-        names = [item.name for item in subjects_of(self.world.inventory)]
-        names = [self.only] if self.only else names
+        names = self.only or [item.name for item in subjects_of(self.world.inventory)]
         self._samples = {name: [] for name in names if name not in self.world.lies.blind}
         self.world.clock.on_tick.append(self._sample_all)
 
@@ -421,7 +420,7 @@ def simulated_site(world: SimulatedSiteState) -> SiteDrivers:
         certificates=NullCertificateReader(),
         facts=lambda: snapshot(world),
         probes=lambda: SimulatedProbeRunner(world),
-        pings=lambda node: SimulatedProbeRunner(world, subject("node", node)),
+        pings=lambda addresses: SimulatedProbeRunner(world, tuple(addresses)),
         start_reboot_command=partial(SimulatedRebootCommand, world),
         leases=lambda: simulated_lease_trials(world),
         deadmen=SimulatedDeadManTimers(world),

@@ -18,5 +18,10 @@ class SimulatedRebootCommand:
         """Return a success."""
         return CommandResult(0, "", "")
 
-    def close(self) -> None:
+    def partial_output(self) -> list[str]:
+        """Return no output."""
+        return []
+
+    def terminate(self, grace_s: float) -> bool:  # noqa: ARG002
         """Do nothing, since no process runs."""
+        return True
