@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
 from blackstart.errors import Found
 from blackstart.model.hosts.boot import HostBootFacts
+from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.fixes import is_repair
 from tests.support.checks.check_runner import call
 from tests.support.checks.host_boots import answers, ask, checks, saying
@@ -96,3 +98,42 @@ def test_wait_online_is_enabled_only_if_it_can_finish(state, has_link, expected)
     }
     facts = facts.model_copy(update={name: seen(value, "test") for name, value in values.items()})
     assert is_repair(fix("services_wait_for_the_network", facts)) is expected
+
+
+IFUPDOWN, NETWORKD, NM = "networking.service", "systemd-networkd.service", "NetworkManager.service"
+HOTPLUG = {"by": IFUPDOWN, "late": True}
+
+
+@pytest.mark.parametrize(
+    ("uplink", "other", "expected"),
+    [
+        (HOTPLUG, None, "fix: systemctl enable ifupdown-wait-online.service"),
+        (HOTPLUG, {"by": NETWORKD}, "fix: systemctl enable ifupdown-wait-online.service"),
+        ({"by": NETWORKD}, {"by": NM}, "fix: systemctl enable systemd-networkd-wait-online"),
+        ({"by": NM}, {"by": NETWORKD}, "fix: systemctl enable NetworkManager-wait-online"),
+        (HOTPLUG, HOTPLUG, "inspect: .*# add the line: auto eth0"),
+        ({"by": NETWORKD, "late": True}, None, "inspect: remove RequiredForOnline=no"),
+        (None, None, "inspect: enable the wait-online unit of the service that configures"),
+    ],
+)
+def test_fix_waits_for_the_manager_of_the_uplink(uplink, other, expected):
+    units = "".join(f"{unit} running enabled\n" for unit in (IFUPDOWN, NETWORKD, NM))
+    units += "network-online.target active static ActiveEnterTimestampMonotonic=9120334"
+    facts = _host({"systemd": units, "file /etc/fstab": "nas:/media /mnt nfs nofail 0 0"})
+    addresses = {"eth0": str(site().nodes["a1"].address), "eth1": "198.51.100.10"}
+    nics = [
+        facts.nics.value[0].model_copy(update={"name": name, "up": True, "addresses": (address,)})
+        for name, address in addresses.items()
+    ]
+    configs = [
+        facts.ifupdown_interfaces.value[0].model_copy(update={"name": name, "auto": True, **fields})
+        for name, fields in zip(addresses, (uplink, other), strict=True)
+        if fields
+    ]
+    values = {
+        "nics": tuple(nics),
+        "ifupdown_interfaces": tuple(config for config in configs if config.by == IFUPDOWN),
+        "networkd_and_nm_interfaces": tuple(config for config in configs if config.by != IFUPDOWN),
+    }
+    facts = facts.model_copy(update={name: seen(value, "test") for name, value in values.items()})
+    assert re.match(expected, fix_lines(fix("network_mounts_wait_for_the_network", facts), "")[0])

@@ -66,12 +66,12 @@ def test_maas_checks_fail_and_print_a_fix_when_maas_is_misconfigured(
     assert result.ret == 1
     result.stdout.fnmatch_lines_random(
         [
-            "*key does not belong to an administrator*(maas whoami); use an administrator's key*",
+            "*key does not belong to an administrator*(maas whoami); inspect: use an admin*",
             "*dns_rack of maas is dead: named is not running; dhcpd of maas is off, although it "
-            "should serve DHCP for a subnet (maas racks); on the MAAS host: snap logs*",
-            "*incomplete: ubuntu/noble amd64 20260901 (maas images); import the images*",
+            "should serve DHCP for a subnet (maas racks); inspect: on the MAAS host: snap logs*",
+            "*incomplete: ubuntu/noble amd64 20260901 (maas images); inspect: import the images*",
             "*subnets overlap*: lan (192.0.0.0/22) and lan (192.0.2.0/23) (maas subnets*",
-            "*MAAS imports boot images automatically every hour*(maas config); profile=* && "
+            "*imports boot images automatically every hour*(maas config); inspect: profile=* && "
             'maas "$profile" maas set-config*',
         ]
     )

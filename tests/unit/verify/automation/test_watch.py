@@ -175,9 +175,13 @@ def test_nightly_watch_notifies_once_when_a_check_starts_failing_and_once_when_i
         "failure",
     )
     lines = sent["message"].splitlines()
-    assert lines[1:3] == ["  fix: systemctl enable notes", "The result is NO-GO; it was GO."]
-    assert lines[3].startswith("Changed on nas since the last good run (")
-    assert lines[4:7] == [
+    assert lines[1:4] == [
+        "  fix: systemctl enable notes",
+        "  assumes: What this command changes was not set up on purpose.",
+        "The result is NO-GO; it was GO.",
+    ]
+    assert lines[4].startswith("Changed on nas since the last good run (")
+    assert lines[5:8] == [
         "  kernel: running 6.1 -> 6.2",
         "  files: /etc/a removed, /etc/b added",
         "  packages: nginx 1 -> 2",
