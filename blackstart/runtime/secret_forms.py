@@ -113,7 +113,7 @@ def _is_word_of_command(match: re.Match[str], value: str) -> bool:
 
 def _is_setting(match: re.Match[str], value: str) -> bool:
     """Return whether ``NAME: VALUE`` is a setting, and not a count or a message about ``NAME``."""
-    if match["quoted"] is not None or ":" not in match["separator"]:
+    if match["quoted"] is not None or ":" not in match["separator"] or "data" in match["name"]:
         return True
     is_password = re.search(r"(?i)pass(?:w|ph|c)", match["name"]) is not None
     if re.fullmatch(_PROSE, value) or re.fullmatch(r"\d{1,3}\.?", value):

@@ -128,6 +128,7 @@ def test_ports_paths_and_groups_are_kept(convert, text):
         "http://me:<p@ss/word>@nas/",
         "http://me:<p@ss>@192.0.2.5:8080/users/me@example.org",
         "http://192.0.2.5:8080/fetch/http://me:<tulips>@nas/",
+        "kubectl: client-key-data: <tulips> is invalid",
         "curl -u me:<8080/tulips> http://nas/",
         "docker compose exec app curl -u www-data:<www-data> http://nas/",
         'MONITOR ups@nas 1 monuser "<two words>" secondary',
