@@ -18,6 +18,7 @@ from blackstart.drivers.https import (
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected
 from blackstart.pace import paced
+from blackstart.runtime.redaction import mask_and_shorten
 
 TIMEOUTS = HttpTimeouts(connect_s=paced(4.0), read_s=paced(5.0), call_s=paced(12.0))
 QUOTED_CHARACTERS = 200
@@ -59,7 +60,8 @@ def get_json(
     except ValueError:
         body = None
     if answer.status != requests.codes.ok or not isinstance(body, dict):
-        quoted = repr(body)[:QUOTED_CHARACTERS] if body is not None else "a body that is not JSON"
+        text = "a body that is not JSON" if body is None else repr(body)
+        quoted = mask_and_shorten(text, QUOTED_CHARACTERS)
         raise Rejected(f"{label} responded with HTTP {answer.status} and {quoted}")
     return body
 
