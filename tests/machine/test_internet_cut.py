@@ -8,8 +8,14 @@ from dataclasses import replace
 import pytest
 
 from blackstart import cut_off_internet
+from blackstart.drills.faults.internet import bypass, steps
+from blackstart.drills.faults.internet.bypass import find_bypassing
 from blackstart.drills.faults.internet.steps import CutGuestInternetStep, format_networks
+from blackstart.drills.faults.planned_undo import find_leftovers
+from blackstart.drills.faults.registry import changes_of
 from blackstart.model.faults.internet_cut import ALWAYS_LOCAL
+from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.model import HostService, HostServices
 from tests.machine.fault_lifecycle import NEIGHBOUR, Bench, bench
 from tests.programs import needs
 
@@ -133,3 +139,75 @@ def test_guest_is_cut_off_on_the_bridge_without_its_neighbour(host):
     assert not host.holds(undo.proof())
     host.run(f"{undo.command()}; {undo.proof()}")
     assert reaches(host, PUBLIC, "guest")
+
+
+def test_cut_ends_unless_it_is_renewed(host, monkeypatch):
+    monkeypatch.setattr(steps, "EXPIRY_S", 6)
+    fault = cut_off_internet("a1")
+    plan = host.inject(fault)
+    (step,) = changes_of(plan)
+
+    host.run(f"for _ in 1 2 3 4 5 6 7; do {step.renew_command()} || exit; sleep 1; done")
+    assert not reaches(host, PUBLIC)
+    host.run(
+        "while nft list set inet blackstart_internet active | grep -q elements; do sleep 0.2; done"
+    )
+
+    assert not host.holds(step.renew_command())
+    assert reaches(host, PUBLIC)
+    monkeypatch.setattr("blackstart.drills.faults.internet.fault.EFFECT_S", 3)
+    assert "expired" in fault.prove_active(host.site, plan).detail
+    host.revert(plan)
+
+
+def test_saved_rules_are_found_and_expire(host):
+    host.run("mount -t tmpfs tmpfs /usr/local/etc")
+    plan = host.inject(cut_off_internet("a1"))
+    assert not [*find_leftovers(host.site, plan)]
+    host.run("nft -s list ruleset >/usr/local/etc/saved.nft")
+    host.revert(plan)
+
+    (leftover,) = find_leftovers(host.site, plan)
+
+    assert "were saved in /usr/local/etc/saved.nft" in leftover.reason
+    assert "\ttimeout " in host.run("cat /usr/local/etc/saved.nft && umount /usr/local/etc")
+
+
+@pytest.mark.parametrize(
+    ("setting", "is_bypassing"),
+    [
+        ("NetworkNamespacePath=/run/netns/neighbour", True),
+        ("NetworkNamespacePath=/run/netns/neighbour\nType=oneshot\nRemainAfterExit=yes", True),
+        ("NetworkNamespacePath=/run/netns/container", False),
+        ("PrivateNetwork=yes", False),
+        ("", False),
+    ],
+    ids=["own namespace", "without a process", "container bridge", "no route", "host"],
+)
+def test_restarted_service_whose_packets_bypass_the_cut_is_found(host, setting, is_bypassing):
+    command = "/bin/true" if "oneshot" in setting else "/bin/sleep infinity"
+    host.machine.unit("app.service", "[Service]", f"ExecStart={command}", setting)
+    host.run("systemctl daemon-reload && systemctl restart app")
+    runner, (step,) = host.site.runner, changes_of(cut_off_internet("a1").plan(host.site))
+    before = read_services(runner, "a1")
+
+    assert find_bypassing(runner, step, before, ["app.service"]) == ["app.service"] * is_bypassing
+    assert not find_bypassing(runner, step, before, ["web.service"])
+    host.run("systemctl stop app")
+
+
+@pytest.mark.parametrize("has_restarted", [True, False])
+def test_container_on_the_lan_counts_only_if_it_has_restarted(host, monkeypatch, has_restarted):
+    enter = "nsenter --net=/run/netns/guest sleep 60"
+    pid = host.run(
+        f"systemd-run -q --unit=lan {enter}; sleep 1; systemctl show -P MainPID lan"
+    ).strip()
+    now = HostService("wiki", "docker", pids=frozenset({pid}))
+    before = HostServices.of("a1", [replace(now, pids=frozenset("1")) if has_restarted else now])
+    monkeypatch.setattr(bypass, "read_services", lambda *_: HostServices.of("a1", [now]))
+    (step,) = changes_of(cut_off_internet("a1").plan(host.site))
+
+    labels = find_bypassing(host.site.runner, step, before, ["stack.service"])
+
+    assert labels == ["the container wiki"] * has_restarted
+    host.run("systemctl stop lan")

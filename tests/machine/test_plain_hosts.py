@@ -45,6 +45,14 @@ def test_lost_address_and_route_are_restored_except_after_a_reboot(host):
         assert host.run(STATE).replace(" linkdown", "") == before.replace(" linkdown", "")
 
 
+def test_restored_address_is_a_leftover_until_it_has_a_lease(host):
+    check = restore("any").leftover_check()
+    assert host.run(check.command).split() == ["10.0.0.11/24"]
+    host.run("ip address change 10.0.0.11/24 dev eno1 valid_lft 600 preferred_lft 600")
+    assert not host.holds(check.command)
+    host.run("ip address change 10.0.0.11/24 dev eno1")
+
+
 def test_undo_restarts_a_killed_service_but_not_a_cleanly_stopped_one(host):
     for name in ("killed", "ended"):
         host.machine.unit(f"{name}.service", "[Service]", "ExecStart=/bin/sleep 600")

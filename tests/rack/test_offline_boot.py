@@ -7,8 +7,9 @@ import sys
 
 import pytest
 
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.rack.command import on
-from tests.support.rack.drills import DrillRoom
+from tests.support.rack.drills import INVENTORY, DrillRoom
 from tests.support.rack.network_namespace import HANDLE
 
 pytestmark = pytest.mark.usefixtures("pristine_again")
@@ -38,9 +39,9 @@ def internet(up, tmp_path_factory):
         subprocess.run([*enter, "ip", "address", "delete", f"{PUBLIC}/32", "dev", "lo"], check=True)
 
 
-def boot_offline(directory):
+def boot_offline(directory, inventory=INVENTORY):
     scenario = "test_guest_boots_without_internet"
-    return DrillRoom(directory).run(
+    return DrillRoom(directory, inventory).run(
         scenario, "app1", {"services/app": "90s"}, file="test_offline.py"
     )
 
@@ -49,6 +50,12 @@ def require_only_the_guest_was_cut_off():
     assert set(on("k3s2", "cat /run/internet.log").split()) == {"up"}
     assert "blackstart" not in on("pve2", "nft list tables")
     on("app1", DOWNLOAD)
+
+
+def download_at_start(restart):
+    settings = f"[Service]\nExecStartPre={DOWNLOAD}\nRestart={restart}\nRestartSec=5\n"
+    on("app1", f"mkdir -p {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
+    on("app1", "systemctl daemon-reload")
 
 
 def test_self_contained_guest_boots_without_the_internet(internet, tmp_path):
@@ -60,9 +67,7 @@ def test_self_contained_guest_boots_without_the_internet(internet, tmp_path):
 
 
 def test_guest_that_downloads_at_boot_fails_with_its_log_line(internet, tmp_path):
-    settings = f"[Service]\nExecStartPre={DOWNLOAD}\nRestart=always\nRestartSec=5\n"
-    on("app1", f"mkdir {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
-    on("app1", "systemctl daemon-reload")
+    download_at_start(restart="always")
 
     result = boot_offline(tmp_path)
 
@@ -70,4 +75,23 @@ def test_guest_that_downloads_at_boot_fails_with_its_log_line(internet, tmp_path
     assert result.in_summary("fail").keys() == {("works-offline", "app1")}
     assert "app needs the internet" in result.terminal
     assert "curl: (28)" in result.terminal
+    require_only_the_guest_was_cut_off()
+
+
+def test_service_that_does_not_retry_is_restarted_through_the_node(internet, tmp_path):
+    download_at_start(restart="no")
+    consents = {fault: {"until": "2099-12-31"} for fault in ("internet-cut-off", "guest-reboot")}
+    changes = {
+        "guests/app1/ssh": False,
+        "guests/app1/budget": "90s",
+        "guests/app1/may_break": consents,
+    }
+
+    result = boot_offline(tmp_path, inventory_with_changes(INVENTORY, changes, tmp_path / "site"))
+
+    assert result.exit_code == 1, result.terminal
+    assert ("works-offline", "app1") in result.in_summary("fail")
+    assert "restarted app.service on app1" in result.terminal
+    assert "still down" not in result.terminal
+    on("k3s2", "curl -fsS -m 10 http://10.77.0.80/")
     require_only_the_guest_was_cut_off()

@@ -12,7 +12,7 @@ from blackstart.model.faults.table import SHIPPED
 from blackstart.model.snapshots.precondition_facts import HaManagedGuest, HaManagerState
 from blackstart.model.values.observed import Observed
 from blackstart.practice.simulation.world import SimulatedSiteState
-from tests.support.drills.fault_families import FAMILIES, fault_of, shared_site, site_for
+from tests.support.drills.fault_families import DISRUPTIVE, fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness
 
 pytestmark = pytest.mark.extended
@@ -35,7 +35,6 @@ END_OF_EVENT = {
     "mark": {"undo-own"},
 }
 """The undo steps that the real event also performs. All others are repairs."""
-DISRUPTIVE = [family for family in FAMILIES if family not in ("rehearsal", "restore")]
 
 
 class RecordingRunner:

@@ -24,7 +24,7 @@ from blackstart.drills.invariants.came_back import (
     judge_damage,
     judge_unreadable,
 )
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
@@ -41,7 +41,7 @@ from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.comparison import OfflineScope
-from blackstart.observe.hoststate.diagnosis import failed_checks_of
+from blackstart.observe.hoststate.diagnosis import failed_checks_of, with_diagnoses
 from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.machines import site_peers
@@ -73,6 +73,7 @@ class DrillHostStates:
     has_losses: bool = False
     """Whether any host had lost something when the wait for it ended."""
     _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
+    _rereads: dict[str, RecoveryAssessment] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
     _fault: FaultPlanWithTimestamps | None = None
     _announced: dict[str, set[str]] = field(default_factory=dict)
@@ -217,23 +218,13 @@ class DrillHostStates:
         self, deadlines: Mapping[str, float], report: Callable[[str], None]
     ) -> None:
         """Read each host until it has recovered, or until waiting cannot help any more."""
-        clock = self.site.clock
         waits = self._begin_waits(deadlines)
         if waits:
             self.log.waiting("comparing each host with its state before the fault")
         for name, wait in waits.items():
             if early_reads := self.timer.readings.get(name):
                 wait.postpone_first_read(early_reads[-1])
-        while due_at := {
-            name: wait.step.at
-            for name, wait in waits.items()
-            if isinstance(wait.step, PollAgainDecision)
-        }:
-            wake_at = max(min(due_at.values()), clock.monotonic())
-            clock.sleep(max(wake_at - clock.monotonic(), 0.0))
-            self._read({name: waits[name] for name, at in due_at.items() if at <= wake_at})
-            if text := "; ".join(filter(None, (wait.describe() for wait in waits.values()))):
-                report(text)
+        self._run_waits(waits, self._read, report)
         samples = (sample for wait in waits.values() for sample in wait.samples)
         self.has_waited = any(sample.problems.keys() - sample.unconfirmed for sample in samples)
         for name, wait in waits.items():
@@ -251,6 +242,58 @@ class DrillHostStates:
             else:
                 self.timer.readings.pop(name, None)
         self._save()
+
+    def _run_waits(
+        self,
+        waits: Mapping[str, HostRecoveryWaiter],
+        read: Callable[[Mapping[str, HostRecoveryWaiter]], None],
+        report: Callable[[str], None],
+    ) -> None:
+        clock = self.site.clock
+        while due_at := {
+            name: wait.step.at
+            for name, wait in waits.items()
+            if isinstance(wait.step, PollAgainDecision)
+        }:
+            wake_at = max(min(due_at.values()), clock.monotonic())
+            clock.sleep(max(wake_at - clock.monotonic(), 0.0))
+            read({name: waits[name] for name, at in due_at.items() if at <= wake_at})
+            if text := "; ".join(filter(None, (wait.describe() for wait in waits.values()))):
+                report(text)
+
+    def reread(
+        self, hosts: Collection[str], timeout_s: float, report: Callable[[str], None]
+    ) -> None:
+        """Update ``latest_results`` of these hosts, waiting for their losses to end.
+
+        Without a timeout, each is read once. The states that were judged stay as they are.
+        """
+        deadlines = dict.fromkeys(hosts, self.site.clock.monotonic() + timeout_s)
+        waits = {
+            name: replace(wait, announce=None)
+            for name, wait in self._begin_waits(deadlines).items()
+            if name in hosts
+        }
+        self.read_apart(waits)
+        self._run_waits(waits if timeout_s else {}, self.read_apart, report)
+        for name, wait in waits.items():
+            if isinstance(wait.outcome, RecoveryAssessment):
+                self._rereads[name] = with_diagnoses(wait.outcome)
+
+    def latest_results(self) -> dict[str, RecoveryAssessment]:
+        """Return the latest comparison of each host that was read after the fault."""
+        today = datetime.fromtimestamp(self.site.clock.wall(), UTC).date()
+        return {
+            name: result
+            for name, record in self._records.items()
+            if (
+                result := self._rereads.get(name) or record.assess(self.site.inventory, name, today)
+            )
+        }
+
+    def runner_of(self, host: str) -> CommandRunner:
+        """Return the runner for a host, which enters a guest without a login through its node."""
+        return self._readers[host].runner
 
     def _announce(self, host: str, text: str, fix: str) -> None:
         fix = for_login_of(host, self.site.inventory, fix)

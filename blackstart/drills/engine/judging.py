@@ -53,7 +53,8 @@ def find_ending(drill: DrillContext) -> FaultEnding:
     problems = [
         problem
         for problem in drill.log.verdicts
-        if problem.verdict is not Verdict.PASS and not _is_one_service_down(drill, problem)
+        if problem.verdict is not Verdict.PASS and problem.name != EngineVerdictReason.LEFT_BEHIND
+        if not _is_one_service_down(drill, problem)
     ]
     if not problems:
         return FaultEnding.COMPLETED

@@ -20,7 +20,7 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drills.faults.daemons import confirm_snap_daemons
 from blackstart.drills.faults.dhcp_return import confirm_dhcp_servers
-from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.planned_undo import find_leftovers, undo_host
 from blackstart.drills.faults.restore.judge import expected_starts, find_repairs
 from blackstart.drills.faults.restore.status import read_started
 from blackstart.drills.faults.restore.steps import restore_steps
@@ -29,6 +29,7 @@ from blackstart.drills.safety.open_faults import CLOSED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import JournalError, Unreachable, describe_error
+from blackstart.model.results.verdict import Judgement
 
 RESTORED = "fault.restored"
 REVERT_ATTEMPTS = 3
@@ -46,13 +47,15 @@ class JournalWriter(Protocol):
 class FaultRollbackRunner:
     """Reverts the fault of one plan, and records every step.
 
-    ``repairs`` collects the started services that the real event would have left down.
+    ``repairs`` collects the started services that the real event would have left down, and
+    ``leftovers`` a failure for each change that has outlasted an undo.
     """
 
     site: SiteDrivers
     journal: JournalWriter
     note: Callable[[str], None]
     repairs: list[ServiceReference] = field(default_factory=list)
+    leftovers: list[Judgement] = field(default_factory=list)
 
     def revert(self, plan: FaultPlan, reverter: FaultReverterProtocol) -> FaultConfirmation:
         """Send the undo, confirm that it worked, and close the fault."""
@@ -112,6 +115,10 @@ class FaultRollbackRunner:
             self._try_write("fault.revert-unproven", **names, reason=last.detail)
             return last
         self._try_write("fault.revert-proven", **names, proof=last.detail)
+        for leftover in find_leftovers(self.site, plan):
+            if leftover not in self.leftovers:
+                self.leftovers.append(leftover)
+                self._try_show(f"{leftover.target}: {leftover.reason}")
         return self.disarm_and_close(plan, "reverted")
 
     def _report_repairs(self, plan: FaultPlan) -> None:
@@ -167,9 +174,10 @@ class FaultRollbackRunner:
                 )
         self.journal.write(CLOSED, **names, how=how)
         outcome = "was never injected" if how == "untouched" else "was reverted"
-        return FaultConfirmation(
-            True, f"{plan.fault} on {plan.target} {outcome}, and nothing is left behind"
+        rest = (
+            f"but {self.leftovers[-1].reason}" if self.leftovers else "and nothing is left behind"
         )
+        return FaultConfirmation(True, f"{plan.fault} on {plan.target} {outcome}, {rest}")
 
     def _try_write(self, step: str, **data: Any) -> None:
         """Write a journal entry, ignoring errors so that the undo continues."""

@@ -302,6 +302,8 @@ class DrillExecutor(DrillComponent):
         if not proof.holds:
             self.log.record_unreverted(plan.target, proof.detail)
         self._proofs.judge_repairs(rollback)
+        for leftover in rollback.leftovers:
+            self.log.record_judgement(leftover)
 
     def _send_undo(self, rollback: FaultRollbackRunner) -> str:
         """Send the first fault's undo, journal its downtime, and return the undo's error if any."""
@@ -384,6 +386,9 @@ class DrillExecutor(DrillComponent):
                     for measurement in self._measurements:
                         measurement.wait(recovery)
             judge_drill(drill, self._measurements, invariants, collect_evidence(drill))
+            for measurement in self._measurements:
+                with self._aborting_if_halted():
+                    measurement.on_judged()
 
     @contextmanager
     def _aborting_if_halted(self) -> Iterator[None]:

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import UndoStep
+from blackstart.model.faults.steps import LeftoverCheck, UndoStep
 
 _IPV4 = r"[0-9]{1,3}(\.[0-9]{1,3}){3}"
 Device = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$")]
@@ -51,6 +51,15 @@ class RestoreAddressStep(UndoStep):
         return (
             f"{{ {self._has_address} || "
             f'[ "$(cat /proc/sys/kernel/random/boot_id)" != {self.boot_id} ]; }}'
+        )
+
+    def leftover_check(self) -> LeftoverCheck:
+        """Search for the address without a lifetime; before the fault, it had one."""
+        return LeftoverCheck(
+            f"ip -4 -o address show dev '{self.device}' permanent | grep -oF ' {self.address} '",
+            f"the undo added {{}} to {self.device}; that address has no lease, and lasts only "
+            "until the next boot",
+            "reserve it on the DHCP server, then restart the DHCP client",
         )
 
     @property

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -13,6 +13,9 @@ from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_s
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.faults.undo import START_BOUND_S, UndoStep
+from blackstart.model.results.fixes import Fix
+from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.pace import paced
 
 ACTION_TIMEOUT_S = paced(60.0)
@@ -108,6 +111,23 @@ def run_undo_actions(site: SiteDrivers, plan: FaultPlan, actions: Iterable[UndoS
     if wrong:
         kind = Rejected if failed_there else Unreachable
         raise kind(f"{undo_host(plan)}: " + "; ".join(wrong))
+
+
+def find_leftovers(site: SiteDrivers, plan: FaultPlan) -> Iterator[Judgement]:
+    """Yield a failure for what outlasts the undo, and changes the next boot. Does not raise."""
+    for action in plan.undo:
+        if (check := action.leftover_check()) is None:
+            continue
+        host, items = action.on(undo_host(plan)), []
+        with suppress(DriverError):
+            items = site.runner.run(host, check.command, timeout_s=ACTION_TIMEOUT_S).stdout.split()
+        if items:
+            yield Judgement(
+                name=EngineVerdictReason.LEFT_BEHIND,
+                target=host,
+                verdict=Verdict.FAIL,
+                reason=check.problem.format(", ".join(items)),
+            ).with_fix(Fix.advice(check.advice))
 
 
 def _command(site: SiteDrivers, host: str, action: UndoStep) -> str:

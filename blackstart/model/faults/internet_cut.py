@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from ipaddress import ip_address, ip_network
 
 from blackstart.model.values.observed import Record
@@ -11,6 +12,7 @@ ALWAYS_LOCAL = (
     *("127.0.0.0/8", "::1/128", "169.254.0.0/16", "fe80::/10"),
     *("224.0.0.0/4", "ff00::/8", "255.255.255.255/32"),
     *("0.0.0.0/32", "::/128"),  # the source of a DHCP client that has no address yet
+    "100.100.100.100/32",  # Tailscale's resolver, which runs on the host itself
 )
 """The networks of every site. ``ipaddress`` calls many more private, such as 203.0.113.0/24."""
 
@@ -33,6 +35,11 @@ class InternetCut(Record):
     remote_mounts: tuple[str, ...] = ()
     remote_writes: tuple[str, ...] = ()
     uncut_containers: tuple[str, ...] = ()
+
+    def sparing(self, networks: Iterable[str]) -> InternetCut:
+        """Return this cut with further reachable networks or addresses."""
+        spared = dict.fromkeys((*self.networks, *(str(ip_network(text)) for text in networks)))
+        return self.model_copy(update={"networks": tuple(spared)})
 
     def allows(self, address: str) -> bool:
         """Return whether the cut lets packets to an IP address pass."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, ClassVar, Protocol, TypeVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol, TypeVar
 
 from pydantic import BaseModel, ConfigDict
 
@@ -30,6 +30,17 @@ class HostCommandStep(BaseModel):
     """The step's name in journals."""
 
 
+class LeftoverCheck(NamedTuple):
+    """A check for something that outlasts an undo, and changes what the next boot does.
+
+    ``command`` prints a line for each such item, which replaces the ``{}`` in ``problem``.
+    """
+
+    command: str
+    problem: str
+    advice: str
+
+
 class UndoStep(HostCommandStep, ABC):
     """Base of every undo action."""
 
@@ -47,6 +58,10 @@ class UndoStep(HostCommandStep, ABC):
 
     def under_way(self) -> str | None:
         """Return a shell test that succeeds while the undo is running; ``None`` if it is quick."""
+        return None
+
+    def leftover_check(self) -> LeftoverCheck | None:
+        """Return the check for what may remain after the undo, if anything can."""
         return None
 
     def by_hand(self) -> str:

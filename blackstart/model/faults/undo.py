@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.steps import PATIENCE_S, UndoStep
+from blackstart.model.faults.steps import PATIENCE_S, LeftoverCheck, UndoStep
 from blackstart.model.hypervisors.guest_tools import TOOLS, GuestCliTool, GuestId, Tool
 from blackstart.model.site.sections import Mac, ShellLine
 
@@ -43,6 +43,12 @@ def unit_argument(unit: str) -> str:
     It is always quoted, so that the simulation recognises the command for any name.
     """
     return f"-- '{unit}'" if unit.startswith("-") else f"'{unit}'"
+
+
+FIND_SAVED_TABLE = (
+    "grep -rlsIF --exclude-dir=pve 'table {} {} {{' /etc /usr/local/etc /var/lib/nftables"
+)
+"""Lists the files that define an nftables table. A read of /etc/pve could block."""
 
 
 class StartUnitStep(UndoStep):
@@ -98,6 +104,14 @@ class DeleteNftTableStep(UndoStep):
         """Return a shell test that succeeds if nft works and the table no longer exists."""
         table = f"{self.family} {self.table}"
         return f"nft list tables >/dev/null && ! nft list table {table} >/dev/null 2>&1"
+
+    def leftover_check(self) -> LeftoverCheck:
+        """Search for a ruleset that was saved during the fault."""
+        return LeftoverCheck(
+            FIND_SAVED_TABLE.format(self.family, self.table),
+            "a drill's firewall rules were saved in {}, so a boot may bring its fault back",
+            f"delete the block `table {self.family} {self.table}` there",
+        )
 
 
 class StartGuestStep(UndoStep):

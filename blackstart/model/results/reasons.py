@@ -96,6 +96,11 @@ class EngineVerdictReason(StrEnum):
         "A node's shutdown or boot was so slow that something came back after its budget.",
     )
     NOT_HEALED = ("healed", "fail", "The process that the fault killed did not restart in time.")
+    LEFT_BEHIND = (
+        "left-behind",
+        "fail",
+        "The undo had to add a temporary address, or the fault's firewall rules were saved.",
+    )
     NOT_REVERTED = (
         "reverted",
         "fail",

@@ -23,6 +23,7 @@ from blackstart.observe.hoststate.causes import (
 )
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
+    PROCESS_PARTS,
     STOPPED,
     HostStateChanges,
     StateRegression,
@@ -43,7 +44,6 @@ from blackstart.observe.hoststate.subjects.workloads import NODE
 from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
 
 EVIDENCE_LINES = 12
-_PROCESSES = ("units", "user_units", "containers", "podman")
 _EXPLANATORY = ("edited", "edit_times", "killed", "programs", "snaps")
 """The parts that only explain other losses, or give warnings."""
 _KINDS = {"guests": "guest", "clusters": "cluster"} | {
@@ -334,7 +334,7 @@ class RecoveryAssessment:
         return HostStateDifference(
             result=result,
             path=path_of(self.host, problem),
-            before=problem.before or ("running" if problem.part in _PROCESSES else "absent"),
+            before=problem.before or ("running" if problem.part in PROCESS_PARTS else "absent"),
             after=problem.after or "absent",
             details=details,
         )
@@ -381,7 +381,7 @@ def _covering_problems(
     if _needs_its_own_entry(problem, cause, before):
         return
     is_of_client = problem.part == cause.problem.part == "clients"
-    if problem.part in _PROCESSES or (
+    if problem.part in PROCESS_PARTS or (
         is_of_client and cause.problem.owner not in ("", problem.owner)
     ):
         return
@@ -486,7 +486,7 @@ def assess(  # noqa: PLR0913
             other_paths=tuple(
                 path_of(host, other)
                 for other in group.consequences
-                if other.part in _PROCESSES or _is_peer_port(other, group.problem)
+                if other.part in PROCESS_PARTS or _is_peer_port(other, group.problem)
             ),
         )
         for group in group_by_cause(remaining, before)

@@ -19,6 +19,9 @@ NAMED = 8
 """The maximum number of names in one line of the summary."""
 OFFERED = (".dpkg-dist", ".dpkg-new", ".ucf-dist", ".ucf-new", ".rpmnew")
 SET_ASIDE = (".dpkg-old", ".dpkg-bak", ".ucf-old", ".rpmsave", ".rpmorig")
+PROCESS_PARTS = ("units", "user_units", "containers", "podman")
+SERVED_PARTS = ("ports", "answers", "shares", "sockets", "daemons")
+SERVICE_PARTS = (*PROCESS_PARTS, *SERVED_PARTS)
 ANY_CONTAINER = "a container"
 """The owner of a published port whose container is not known."""
 STOPPED = "stopped"

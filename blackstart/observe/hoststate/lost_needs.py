@@ -13,12 +13,10 @@ from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.volumes import EMPTY
 from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import LostNeed, StateRegression
+from blackstart.observe.hoststate.changes import PROCESS_PARTS, LostNeed, StateRegression
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
 from blackstart.observe.hoststate.service_fixes import system_units
-
-_SERVICE_PARTS = ("units", "user_units", "containers", "podman")
 
 
 def add_lost_needs(comparison: HostStateChangesBuilder) -> None:
@@ -26,7 +24,7 @@ def add_lost_needs(comparison: HostStateChangesBuilder) -> None:
     missing = [*comparison.lost, *comparison.pending]
     mounts = [*_lost_mounts(comparison, missing)]
     services = {
-        owner_of(problem): problem.text for problem in missing if problem.part in _SERVICE_PARTS
+        owner_of(problem): problem.text for problem in missing if problem.part in PROCESS_PARTS
     }
     for problems in (comparison.lost, comparison.pending, comparison.warnings):
         for index, problem in enumerate(problems):
@@ -53,7 +51,7 @@ def without_unsafe_start(
 
     The fix may also start the services among its ``consequences``, after their own providers.
     """
-    group = [problem, *(other for other in consequences if other.part in _SERVICE_PARTS)]
+    group = [problem, *(other for other in consequences if other.part in PROCESS_PARTS)]
     restored = set(map(owner_of, group))
     needs = (need for member in group for need in member.lost_needs)
     fix = withhold_start(problem.fix, (need.text for need in needs if need.name not in restored))

@@ -17,7 +17,13 @@ from blackstart.observe.hoststate.agent.client_targets import is_site_name
 from blackstart.observe.hoststate.behaviour.blame import question_of, upstream_servers
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.causes import group_by_cause, owner_of
-from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.changes import (
+    PROCESS_PARTS,
+    SERVED_PARTS,
+    SERVICE_PARTS,
+    StateRegression,
+    join_first_names,
+)
 from blackstart.observe.hoststate.clients.model import NAMES
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, OfflineScope
 from blackstart.observe.hoststate.model import HostState
@@ -28,9 +34,7 @@ EXPECTED = "expected offline"
 """The kind of the warning that replaces an expected loss."""
 EXPECTED_REQUEST = "request expected offline"
 """The kind of the warning that names the public upstreams of a failed request."""
-_PROCESSES = ("units", "user_units", "containers", "podman")
-_SERVED = ("ports", "answers", "shares", "sockets", "daemons")
-_COMPARED = (*_PROCESSES, *_SERVED, "clients", "mounts", "guests", "workloads")
+_COMPARED = (*SERVICE_PARTS, "clients", "mounts", "guests", "workloads")
 
 
 def excuse_expected_losses(comparison: HostStateChangesBuilder) -> None:
@@ -50,7 +54,7 @@ def excuse_expected_losses(comparison: HostStateChangesBuilder) -> None:
         group = (cause.problem, *cause.consequences)
         if _is_outbound_work(group, before, scope):
             expected.update(problem.key for problem in group)
-            if cause.problem.part in (*_PROCESSES, *_SERVED):
+            if cause.problem.part in SERVICE_PARTS:
                 update = {"kind": EXPECTED, "fix": ""}
                 comparison.warnings.append(cause.problem.model_copy(update=update))
 
@@ -156,12 +160,12 @@ def _is_outbound_work(
         for owner in owners & services.keys()
         for connection in services[owner].connections.values()
     ]
-    served = [problem for problem in group if problem.part in _SERVED]
+    served = [problem for problem in group if problem.part in SERVED_PARTS]
     if any(is_remote(peer) and not scope.cut.allows(peer.address) for peer in connections):
         # A tunnel may have a port for its metrics on the loopback interface.
         return not any(_serves_network(problem, before) for problem in served)
     has_local_peer = any(connection.port for connection in connections)
-    has_process = any(problem.part in _PROCESSES for problem in group)
+    has_process = any(problem.part in PROCESS_PARTS for problem in group)
     return not (served or (has_process and (has_local_peer or owners & scope.restarted)))
 
 

@@ -19,5 +19,6 @@ def run_plain_host_command(world: SimulatedSiteState, name: str, line: str) -> C
     if "ip -4 -o address show" in line and name in world.leases.ends:
         address = f"{world.declared_address(name)}/32"
         undo = RestoreAddressStep(device="eth0", address=address, gateway="", boot_id=node.boot_id)
-        return CommandResult(0, "", "") if line in (undo.command(), undo.proof()) else None
+        commands = (undo.command(), undo.proof(), undo.leftover_check().command)
+        return CommandResult(0, "", "") if line in commands else None
     return None

@@ -27,7 +27,8 @@ from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
-from blackstart.model.results import multi_drill
+from blackstart.model.results import multi_drill, still_down
+from blackstart.model.results.still_down import StillDown
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
@@ -133,6 +134,12 @@ class RecordedDrill:
         """The services that the undo had to start again, as a list for display."""
         entries = self.journal.of("fault.restored")
         return ", ".join(name for entry in entries for name in entry.data["services"])
+
+    @property
+    def still_down(self) -> tuple[StillDown, ...]:
+        """What was down when the drill ended."""
+        items = self.first_entry_data(still_down.STEP).get("items", ())
+        return tuple(map(StillDown.model_validate, items))
 
     def command_line(self, words: str) -> str:
         """Return a blackstart command line for this drill's site, to print in its report."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
@@ -181,6 +182,12 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
     return f"did not recover: {named}" + f" (dependents also down: {behind})" * bool(behind)
 
 
+def describe_still_down(recorded: RecordedDrill) -> str:
+    """Return the end of a headline that names what is still down, or ``""``."""
+    names = join_first([item.name for item in recorded.still_down], 3)
+    return names and f"; still down: {names}"
+
+
 def unrecovered_subjects(summary: DrillSummary) -> frozenset[str]:
     """Return the probed subjects that went down and had not recovered when the drill ended."""
     return frozenset(
@@ -217,6 +224,7 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
         return
     if summary.open_faults:
         yield f"revert the fault: {recorded.command_line('recover')}"
+    yield from (append_fix(f"still down: {item.name}", item.fix) for item in recorded.still_down)
     if summary.verdict is Verdict.PASS:
         return
     if summary.refused:

@@ -38,6 +38,7 @@ from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_
 from blackstart.reports.drill.key_points import (
     describe_gaps,
     describe_late_block,
+    describe_still_down,
     recovery_s,
     warnings_of,
 )
@@ -54,7 +55,7 @@ MOST_NAMES = 12
 GAPS = "gaps"
 _LABEL_STYLES = {
     **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
-    **dict.fromkeys(("fail", "failed", "open", "error"), COLOURS[Verdict.FAIL]),
+    **dict.fromkeys(("fail", "failed", "down", "open", "error"), COLOURS[Verdict.FAIL]),
     **dict.fromkeys(("unproven", "refused", "skipped", "warning"), COLOURS[Verdict.UNPROVEN]),
     **{mark: COLOURS[Verdict(verdict)] for verdict, mark in ROW_MARKS.items()},
 }
@@ -92,7 +93,7 @@ def lines(
     if warnings := sum(line.label == "warning" for line in details):
         outcome += f"; {count(warnings, 'warning')}"
     return [
-        *_headlines(summary, outcome),
+        *_headlines(summary, outcome + describe_still_down(recorded)),
         *(LabelledOutputLine(label, text, brief=True) for label, text in row_lines(rows)),
         *details,
     ]
@@ -138,6 +139,9 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     if recorded.restarted_by_undo:
         yield LabelledOutputLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
     yield from (replace(line, brief=True) for line in _problem_lines(summary))
+    for down in recorded.still_down:
+        yield LabelledOutputLine("down", f"{down.name} is still down", brief=True)
+        yield from (LabelledOutputLine("", line, brief=True) for line in fix_lines(down.fix))
     yield from (LabelledOutputLine("warning", text, brief=True) for text in warnings_of(summary))
     yield from (
         LabelledOutputLine("dhcp", text, brief=True) for text in describe_dhcp_servers(summary)

@@ -14,7 +14,7 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import RecordedDrill
-from blackstart.reports.drill.key_points import MOST, explain_verdict
+from blackstart.reports.drill.key_points import MOST, describe_still_down, explain_verdict
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
 from blackstart.runtime.redaction import mask
@@ -64,7 +64,8 @@ def compose_drill_message(
         lines += _describe_drill(recorded, item, inventory, listed)
     late = ", slower than usual" if slower and verdict is Verdict.PASS else ""
     simulated = "SIMULATED, proves nothing about the site: " if summary.simulated else ""
-    headline = f"{simulated}{summary.scenario}: {_headline(first, summary)}{late}{others}"
+    outcome = _headline(first, summary) + describe_still_down(first)
+    headline = f"{simulated}{summary.scenario}: {outcome}{late}{others}"
     lines += (f"slower: {item}" for item in slower)
     return compose_message(verdict, site, headline, [*lines, *more])
 
@@ -113,6 +114,11 @@ def _describe_drill(
         yield f"  {summary.several}"
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
+    for down in recorded.still_down:
+        yield f"  still down: {down.name}"
+        yield from fix_lines(down.fix, "    ")
+    if recorded.restarted_by_undo:
+        yield f"  the undo restarted {recorded.restarted_by_undo}"
     new = [cause for cause in causes if cause not in listed]
     for cause in new[:MOST]:
         listed.add(cause)

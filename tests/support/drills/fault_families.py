@@ -157,6 +157,7 @@ FAMILIES: Mapping[str, tuple[str, Callable[[str], Fault]]] = {
     "guest-wipe": ("box", lambda guest: stop_guest(guest, wipe="web")),
 }
 """A target that fits, and the fault on a target."""
+DISRUPTIVE = [family for family in FAMILIES if family not in ("rehearsal", "restore")]
 
 
 @cache

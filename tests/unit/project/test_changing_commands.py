@@ -15,8 +15,9 @@ EXEMPT_FILES = (
     # Public helpers for custom checks.
     "blackstart/checking/fixes.py",
     "blackstart/checking/packages.py",
-    # These run their commands themselves: on the rack, in a twin, or as a fault.
+    # These run their commands themselves: on the rack, in a twin, or as a fault or undo.
     "blackstart/practice/",
+    "blackstart/drills/engine/measurements/offline/restarts.py",
     *(
         f"blackstart/copies/twin/{name}.py"
         for name in ("boot", "shell", "races/holds", "site/catch_up")

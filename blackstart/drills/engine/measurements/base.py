@@ -100,6 +100,9 @@ class Measurement(DrillComponent):
         """Return the results. Each one that is not a pass keeps the drill from passing."""
         return ()
 
+    def on_judged(self) -> None:
+        """Act on the result. Everything has been judged, so a repair cannot hide a failure."""
+
     def close(self) -> None:
         """Stop, and release everything. Every drill calls this once, however it ends."""
 

@@ -19,6 +19,7 @@ from blackstart.drills.engine.measurements.reservations import RefusedRenewalObs
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
 from blackstart.drills.engine.measurements.share_clients import ShareClientCoverage
+from blackstart.drills.engine.measurements.still_down import StillDownReporter
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.measurements.workloads import DrillWorkloads
 
@@ -45,5 +46,6 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         pods,
         resolvers,
         DrillWorkloads(drill),
+        StillDownReporter(drill),  # after the offline observer, which may restart services
         ForecastRecorder(drill),  # last, to score the samples without those of the workloads
     ]

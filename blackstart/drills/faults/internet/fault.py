@@ -41,6 +41,7 @@ from blackstart.errors import Rejected
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol
 from blackstart.model.faults.strength import RealisticFaultCriteria
+from blackstart.model.faults.undo import FIND_SAVED_TABLE
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.values.text import join_first
 from blackstart.pace import paced
@@ -50,14 +51,15 @@ MAX_LISTED = 8
 NOT_COVERED = "the loss of a proxy on the LAN, or of the public names that a router resolves"
 UNUSED_ADDRESSES = ("203.0.113.1", "198.51.100.1", "2001:db8:ffff::1")
 """Addresses that are reserved for documentation (RFC 5737, RFC 3849)."""
+_REQUIRE_ACTIVE = f"nft list set {{}} {TABLE} active | grep -q elements || exit"
 TEST_HOST_RULES = (
-    f"nft list chain inet {TABLE} outbound >/dev/null || exit; "
+    f"{_REQUIRE_ACTIVE.format('inet')}; "
     "for address in $(echo ADDRESSES | tr , ' '); do "
     'bash -c "echo >/dev/udp/$address/9" || ping -c 1 -W 1 $address; done >/dev/null 2>&1; '
     f"nft list chain inet {TABLE} outbound"
 )
 """Sends packets for the rules to drop, because an idle host may send none."""
-TEST_GUEST_RULES = f"nft list chain bridge {TABLE} from_guest"
+TEST_GUEST_RULES = f"{_REQUIRE_ACTIVE.format('bridge')}; nft list chain bridge {TABLE} from_guest"
 """The guest's replies to the drill's pings show that its packets pass through the rules."""
 
 
@@ -90,22 +92,25 @@ class InternetCutOffFault(HostFault):
 
     def plan(self, site: SiteDrivers) -> FaultPlan:
         """Return the plan with the extent of the cut. Raises ``DriverError``."""
-        step, cut, peers = self._survey(site)
+        step, cut, notices = self._survey(site)
         plan = self.plan_changes(site, (step,))
         return replace(
-            plan.with_parameters({NOTICES: [*self._notices(cut, peers)]}),
+            plan.with_parameters({NOTICES: notices}),
             consent_required_from=tuple(dict.fromkeys((self.target, self.host(site)))),
             state_before={INTERNET_CUT: cut.model_dump(mode="json")},
         )
 
     def _survey(self, site: SiteDrivers) -> tuple[FaultStep, InternetCut, list[str]]:
-        """Return the step, the extent of the cut, and the public peers of the target."""
+        """Return the step, the extent of the cut, and the plan's notices."""
         host = HostNetwork.read(site.runner, self.host(site))
         if host.lines["missing"]:
             raise Rejected(f"{host.host}: the cut needs nft; install the package nftables there")
+        machines = (site.inventory.nodes | site.inventory.guests).values()
+        declared = [str(machine.address) for machine in machines]
         if host.host != self.target:
-            return self._survey_guest(site, host)
-        cut = _inspect(host, host.cut).model_copy(
+            return self._survey_guest(site, host, declared)
+        spared = host.exceptions(declared)
+        cut = _inspect(host, host.cut.sparing(spared)).model_copy(
             update={"uncut_containers": host.uncut_containers}
         )
         ipv4, ipv6 = format_networks(cut.networks)
@@ -115,29 +120,29 @@ class InternetCutOffFault(HostFault):
             bridges=format_interfaces({"docker0", *host.bridges}),
             spared=format_interfaces({"lo", *host.spared}),
         )
-        return step, cut, host.public_peers(cut)
+        return step, cut, [*self._notices(cut, spared, host)]
 
     def _survey_guest(
-        self, site: SiteDrivers, node: HostNetwork
+        self, site: SiteDrivers, node: HostNetwork, declared: Sequence[str]
     ) -> tuple[FaultStep, InternetCut, list[str]]:
         guest = site.inventory.guests[self.target]
         address = str(guest.address)
-        cut, peers = InternetCut(networks=node.cut.networks), []
-        if guest.ssh:
-            inside = HostNetwork.read(site.runner, self.target)
-            networks = tuple(dict.fromkeys((*cut.networks, *inside.cut.networks)))
-            cut = _inspect(inside, inside.cut.model_copy(update={"networks": networks}))
-            peers = inside.public_peers(cut)
+        inside = HostNetwork.read(site.runner, self.target) if guest.ssh else None
+        cut = (inside.cut if inside else InternetCut()).sparing(node.cut.networks)
         if obstacle := self._find_obstacle(site, node, cut):
             raise Rejected(
                 f"{self.target} cannot be cut off at {node.host}, because {obstacle}; give it a "
                 "login, and run test_internet_outage, which cuts it off from inside"
             )
+        spared = [*node.exceptions(declared), *(inside.exceptions(()) if inside else ())]
+        spared = [*filterfalse(cut.allows, spared)]
+        cut = _inspect(inside, cut.sparing(spared)) if inside else cut.sparing(spared)
         if node.login == address:
             problem = f"blackstart logs in to {node.host} through {self.target}"
             cut = cut.model_copy(update={"login_problem": problem})
         ipv4, ipv6 = format_networks(cut.networks)
-        return CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, mac=guest.mac), cut, peers
+        step = CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, mac=guest.mac)
+        return step, cut, [*self._notices(cut, spared, inside)]
 
     def _find_obstacle(self, site: SiteDrivers, node: HostNetwork, cut: InternetCut) -> str:
         """Return why a cut at the hypervisor would miss the guest, or affect other machines."""
@@ -150,12 +155,23 @@ class InternetCutOffFault(HostFault):
             return f"it is a router of {node.host}"
         return "" if cut.allows(str(guest.address)) else "its own network is not known"
 
-    def _notices(self, cut: InternetCut, peers: Sequence[str]) -> Iterator[str]:
-        if peers:
-            yield f"{self.target} will lose these public peers: {join_first(peers, MAX_LISTED)}"
-        if cut.uncut_containers:
-            names = join_first(cut.uncut_containers, MAX_LISTED)
-            yield f"these containers are directly on the LAN, and keep the internet: {names}"
+    def _notices(
+        self, cut: InternetCut, spared: Sequence[str], network: HostNetwork | None
+    ) -> Iterator[str]:
+        peers = network.public_peers(cut) if network else ()
+        routed = network.routed_networks(cut) if network else ()
+        for text, names in (
+            (f"{self.target} will lose these public peers", peers),
+            (f"{self.target} will lose these routed networks, except declared hosts", routed),
+            (
+                "these containers are directly on the LAN, and keep the internet",
+                cut.uncut_containers,
+            ),
+        ):
+            if names:
+                yield f"{text}: {join_first(dict.fromkeys(names), MAX_LISTED)}"
+        if addresses := ", ".join(dict.fromkeys(spared)):
+            yield f"the cut spares these public addresses of hosts or of the login: {addresses}"
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 20 s that the counters of the rules have seen the target's packets."""
@@ -171,7 +187,7 @@ class InternetCutOffFault(HostFault):
             result = site.runner.run(host, command, timeout_s=EFFECT_S)
             counts = [*map(int, re.findall(r"counter packets (\d+)", result.stdout))]
             if not counts:
-                return FaultConfirmation(False, f"{host}: the table {TABLE} does not exist")
+                return FaultConfirmation(False, f"{host}: the table {TABLE} is missing or expired")
             if not any(counts):
                 return FaultConfirmation(False, f"the rules saw no packet; {target} needs {need}")
             text = f"{target} has no internet: {host} has {effect} {sum(counts)} of its packets"
@@ -226,4 +242,6 @@ ANSWERS: Answers = {
     RESOLVE.format(ANY): lambda _: "",
     TEST_HOST_RULES.replace("ADDRESSES", ANY): _simulated_counters,
     TEST_GUEST_RULES: _simulated_counters,
+    FIND_SAVED_TABLE.format(ANY, ANY): lambda _: "",
+    **{step.renew_command(): lambda _: "" for step in CHANGES},
 }

@@ -6,7 +6,7 @@ import json
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_address, ip_network
@@ -25,7 +25,8 @@ from blackstart.pace import paced
 TIMEOUT_S = paced(60.0)
 _MOUNT_TYPES = "|".join(sorted(name for name in NETWORK_TYPES if "ceph" not in name))
 """The source of a CephFS mount names no server; the guard ``redundancy`` knows Ceph's members."""
-SURVEY = ShellScriptFile(__file__)("survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES=_MOUNT_TYPES)
+SCRIPTS = ShellScriptFile(__file__)
+SURVEY = SCRIPTS("survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES=_MOUNT_TYPES)
 ROUTE_TO = "ip -j route get {}"
 RESOLVE = "getent ahosts {}"
 _TUNNEL_KINDS = ("wireguard", "tun", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6", "gre", "sit", "ppp")
@@ -93,28 +94,54 @@ class HostNetwork:
     @cached_property
     def cut(self) -> InternetCut:
         """The networks of the site, and the tunnels, except WireGuard within the site."""
-        tunnels = [
-            link["ifname"]
-            for link in self.links
-            if link.get("linkinfo", {}).get("info_kind") in _TUNNEL_KINDS
-            or link["link_type"] == "ppp"
-        ]
+        tunnels = [link["ifname"] for link in self.links if is_tunnel(link)]
         site = InternetCut(networks=(*ALWAYS_LOCAL, *self._on_link(tunnels)))
         is_local: dict[str, bool] = {}
         for interface, _, endpoint in map(str.split, self.lines["wireguard"]):
             if is_address(address := _address_of(endpoint)):
                 is_local[interface] = is_local.get(interface, True) and site.allows(address)
         tunnels = [name for name in tunnels if not is_local.get(name)]
-        networks = (*ALWAYS_LOCAL, *self._on_link(tunnels), str(ip_network(self.login)))
+        networks = (*ALWAYS_LOCAL, *self._on_link(tunnels), *self._own_resolvers())
         return InternetCut(networks=tuple(dict.fromkeys(networks)), tunnels=tuple(tunnels))
+
+    def _is_routed_into(self, address: str, interfaces: Sequence[str]) -> bool:
+        """Return whether a route other than a default one leads through these interfaces."""
+        routes = (route for route in self.routes if route.get("dev") in interfaces)
+        networks = (
+            ip_network(route["dst"], strict=False) for route in filter(_is_specific, routes)
+        )
+        return any(ip_address(address) in network for network in networks)
+
+    def _own_resolvers(self) -> Iterator[str]:
+        """Yield the resolvers that a program on the host provides behind a TUN device."""
+        devices = [link["ifname"] for link in self.links if kind_of(link) == "tun"]
+        for address in self.lines["resolver"]:
+            is_private = is_address(address) and not ip_address(address).is_global
+            if is_private and self._is_routed_into(address, devices):
+                yield str(ip_network(address))
+
+    def exceptions(self, declared: Iterable[str]) -> list[str]:
+        """Return the login's address and the declared ones, if the cut must spare them singly.
+
+        An address behind a tunnel is left out, because the cut ends that tunnel.
+        """
+        direct = (
+            address for address in declared if not self._is_routed_into(address, self.cut.tunnels)
+        )
+        return [address for address in (*direct, self.login) if not self.cut.allows(address)]
+
+    def routed_networks(self, cut: InternetCut) -> list[str]:
+        """Return the networks that have a route of their own through a router, and are cut."""
+        networks = (
+            ip_network(route["dst"], strict=False)
+            for route in filter(_is_specific, self.routes)
+            if {"gateway", "via", "nexthops"} & route.keys() and route.get("dev") not in cut.tunnels
+        )
+        return [str(network) for network in networks if not cut.allows(str(network[-1]))]
 
     def _docker_networks(self) -> Iterator[tuple[str, list[str]]]:
         """Yield the containers of each network with its bridge; ``""`` if they bypass the rules."""
-        shared = {
-            link.get("master")
-            for link in self.links
-            if link.get("linkinfo", {}).get("info_kind") != "veth"
-        }
+        shared = {link.get("master") for link in self.links if kind_of(link) != "veth"}
         for driver, bridge, *containers in map(str.split, self.lines["network"]):
             if driver in ("macvlan", "ipvlan") or (bridge in shared and not _is_of_engine(bridge)):
                 yield "", containers
@@ -171,6 +198,21 @@ class HostNetwork:
                     for line in files
                 )
         return mounts
+
+
+def kind_of(link: Json) -> str:
+    """Return the type of a virtual interface, such as ``veth``; nothing for a physical one."""
+    return str(link.get("linkinfo", {}).get("info_kind", ""))
+
+
+def is_tunnel(link: Json) -> bool:
+    """Return whether an interface sends its packets inside those of another one."""
+    return kind_of(link) in _TUNNEL_KINDS or link["link_type"] == "ppp"
+
+
+def _is_specific(route: Json) -> bool:
+    """Return whether a route is no default route, nor one of the halves that VPNs use instead."""
+    return route["dst"] != "default" and not route["dst"].endswith("/1")
 
 
 def _is_of_engine(interface: str) -> bool:

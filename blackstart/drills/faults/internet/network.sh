@@ -12,6 +12,8 @@ echo "login ${SSH_CONNECTION%% *}"
 for interface in $(wg show interfaces 2>/dev/null); do
     wg show "$interface" endpoints | label "wireguard $interface"
 done
+sed -n 's/^nameserver[[:space:]]*\([0-9a-fA-F.:]*\).*/resolver \1/p' \
+    /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null
 ss -Htunp state established | label 'connection -'
 # Any query would start a stopped Docker.
 if @ENGINE_RUNS@; then
@@ -29,3 +31,24 @@ if grep -HE ' - (@NETWORK_TYPES@) ' /proc/[0-9]*/mountinfo 2>/dev/null | label m
         -printf 'writer %h %l\n' 2>/dev/null
 fi
 true
+
+#: namespaces
+# Prints the host's interfaces, and then those and the routes of each other network namespace.
+PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
+ip -j -d link || exit
+seen=$(stat -L -c %i /proc/1/ns/net)
+inspect() {
+    key=$1
+    shift
+    for path; do
+        inode=$(stat -L -c %i "$path" 2>/dev/null) || continue
+        case " $seen " in *" $inode "*) continue ;; esac
+        if output=$(nsenter --net="$path" sh -ec 'ip -j -d link; ip -j route show table all'); then
+            seen="$seen $inode"
+            printf '%s\t[%s]\n' "$key" "$(printf %s "$output" | tr '\n' ,)"
+        elif [ -e "$path" ]; then
+            exit 1
+        fi
+    done </dev/null
+}
+@CALLS@

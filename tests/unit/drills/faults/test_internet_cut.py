@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from ipaddress import ip_address
 
 import pytest
 
@@ -16,6 +17,7 @@ from blackstart.model.snapshots.cluster import Cluster, ClusterMember
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guard_inputs import refusals, request_for
 
+CUT = cut_off_internet("a1")
 LINKS = {"eth0": "", "tailscale0": "tun", "wg0": "wireguard", "docker0": "bridge"}
 ROUTES = [
     {"dst": "default", "gateway": "198.51.100.1", "dev": "eth0"},
@@ -56,8 +58,8 @@ class SurveyedRunner:
 def survey(tmp_path):
     """Return a function that plans a cut on a host with this survey, and returns its request."""
 
-    def plan(*lines, login="198.51.100.9", links=(), routes=(), fault=cut_off_internet("a1")):  # noqa: B008
-        request = request_for(tmp_path, inventory=shared_site())
+    def plan(*lines, login="198.51.100.9", links=(), routes=(), fault=CUT, site=None):
+        request = request_for(tmp_path, inventory=site or shared_site())
         runner = SurveyedRunner(request.site.runner, lines, login, dict(links), routes)
         site = replace(request.site, runner=runner)
         return replace(request, site=site, plan=fault.plan(site))
@@ -85,14 +87,63 @@ def test_only_the_site_and_the_login_stay_reachable(survey, address, is_reachabl
     assert survey(login="192.0.2.77").plan.internet_cut.allows(address) is is_reachable
 
 
+@pytest.mark.parametrize(
+    ("address", "is_spared"),
+    [
+        ("100.64.20.5", True),
+        ("2001:db8:0:20::5", True),
+        ("203.0.113.9", True),
+        ("100.64.0.7", False),
+    ],
+)
+@pytest.mark.parametrize(
+    "fault",
+    [cut_off_internet("a1"), cut_off_internet("box", at_hypervisor=True)],
+    ids=["host", "guest"],
+)
+def test_declared_host_is_spared_and_named_unless_it_is_behind_a_tunnel(
+    survey, fault, address, is_spared
+):
+    site = shared_site()
+    nas = site.nodes["nas1"].model_copy(update={"address": ip_address(address)})
+    plan = survey(
+        fault=fault, site=site.model_copy(update={"nodes": {**site.nodes, "nas1": nas}})
+    ).plan
+    (step,) = changes_of(plan)
+    assert plan.internet_cut.allows(address) is is_spared
+    assert not plan.internet_cut.allows(str(ip_address(address) + 1))
+    assert (address in step.command()) is is_spared
+    assert plan.notices[-1].endswith(f"of the login: {address}") is is_spared
+
+
+def test_plan_names_the_routed_networks_that_are_cut(survey):
+    private = {"dst": "10.20.0.0/16", "gateway": "198.51.100.2", "dev": "eth0"}
+    (notice,) = survey(routes=[private]).plan.notices
+    assert notice.endswith("routed networks, except declared hosts: 203.0.113.0/25")
+
+
+@pytest.mark.parametrize(
+    ("resolver", "interface", "is_spared"),
+    [
+        ("100.100.100.100", "tailscale0", True),
+        ("198.18.0.2", "tailscale0", True),
+        ("198.18.0.2", "eth0", False),
+        ("8.8.8.8", "tailscale0", False),
+    ],
+)
+def test_resolver_on_the_host_itself_is_spared(survey, resolver, interface, is_spared):
+    route = {"dst": resolver, "gateway": "198.51.100.2", "dev": interface}
+    cut = survey(f"resolver {resolver}", routes=[route]).plan.internet_cut
+    assert cut.allows(resolver) is is_spared
+
+
 def test_plan_lists_the_public_peers_of_the_host_and_its_containers(survey):
     plan = survey(
         'connection - tcp 0 0 198.51.100.5:4000 203.0.113.200:7844 users:(("cloudflared",pid=1))',
         'connection - tcp 0 0 198.51.100.5:22 198.51.100.9:5000 users:(("sshd",pid=2))',
         "connection sync tcp 0 0 [fd00::2]:4001 [2001:db8:2::5]:443",
     ).plan
-    (notice,) = plan.notices
-    assert notice.endswith(
+    assert plan.notices[0].endswith(
         ": 203.0.113.200:7844 (cloudflared), [2001:db8:2::5]:443 (container sync)"
     )
 
@@ -104,7 +155,7 @@ def test_bridges_are_cut_only_if_they_belong_to_containers(survey):
     assert step.bridges == '"apps","docker0"'
     assert step.spared == '"br-lan","lo","lxcbr0"'
     assert plan.internet_cut.uncut_containers == ("pihole",)
-    assert "pihole" in plan.notices[0]
+    assert "pihole" in plan.notices[-1]
 
 
 @pytest.mark.extended(keep=2)

@@ -36,12 +36,14 @@ class OfflineJudge(DrillComponent):
         hosts: The comparison of each host, or why it could not be read.
         declared: The reason for each of the inventory's subjects that did not work.
         stopped: The last error of each restarted service that did not run, by its host and key.
+        bypassing: The restarted services that kept the internet, or why that is unknown.
         is_cut_short: Whether the consent's limit ended the wait for a restart or a boot.
     """
 
     hosts: dict[str, RecoveryAssessment | DriverError] = field(default_factory=dict)
     declared: dict[str, str] = field(default_factory=dict)
     stopped: dict[tuple[str, str], str] = field(default_factory=dict)
+    bypassing: Sequence[str] | DriverError = ()
     is_cut_short: bool = False
     _losses: list[OfflineLoss] = field(default_factory=list)
 
@@ -60,6 +62,21 @@ class OfflineJudge(DrillComponent):
     def tolerates(self, path: str) -> bool:
         """Return whether the inventory allows an item to need the internet."""
         return is_tolerated(path, self.tolerances, self._today)
+
+    @property
+    def broken_services(self) -> set[tuple[str, str]]:
+        """The host and name of each service that lost something, even if that was allowed."""
+        broken: set[tuple[str, str]] = set()
+        for host, result in self.hosts.items():
+            if isinstance(result, RecoveryAssessment):
+                expected = (
+                    item
+                    for item in result.changes.warnings
+                    if item.kind in (EXPECTED, EXPECTED_REQUEST)
+                )
+                problems = (*result.changes.lost, *result.changes.pending, *expected)
+                broken.update(_services(host, problems))
+        return broken
 
     def judge(self, cut: InternetCut) -> Iterator[Judgement]:
         """Yield a judgement for each loss, or one pass, and journal the result."""
@@ -86,6 +103,13 @@ class OfflineJudge(DrillComponent):
         for subject, reason in self.declared.items():
             host = host_of_subject(self.site.inventory, subject) or target
             yield from self._judge_item(host, subject, subject, reason)
+        if isinstance(self.bypassing, DriverError):
+            reason = f"the networks of the restarted services could not be read: {self.bypassing}"
+            yield self._unproven(target, target, reason)
+        else:
+            for label in self.bypassing:
+                reason = f"{label} has a network of its own, whose packets bypass the cut"
+                yield self._unproven(target, label, f"{reason}, so it started with the internet")
         record = OfflineResult(compared=compared, losses=(*self._losses,), expected=(*expected,))
         self.log.write(STEP, **record.model_dump(mode="json"))
         if all(loss.verdict is Verdict.PASS for loss in self._losses):

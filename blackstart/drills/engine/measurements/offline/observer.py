@@ -8,18 +8,26 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
 
 from blackstart.drills.engine.clock import DrillAborted
+from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.duration_limit import GRACE_S, FaultDurationLimit
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.offline.judge import OfflineJudge
+from blackstart.drills.engine.measurements.offline.restarts import BrokenServiceRestarter
 from blackstart.drills.engine.measurements.offline.targets import declared_losses
 from blackstart.drills.engine.reminder import wait_reporter
+from blackstart.drills.faults.internet.bypass import find_bypassing
+from blackstart.drills.faults.internet.steps import EXPIRY_S, CutInternetStep
+from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.restore.status import read_statuses
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.invariants.base import DrillEvidence
+from blackstart.errors import DriverError
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.network.address_map import address_map
@@ -32,8 +40,11 @@ from blackstart.observe.hoststate.comparison import OfflineScope
 from blackstart.observe.hoststate.logs import read_failure_reason, read_logs
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
+from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.model import HostServices
 
 POLL_S = 3.0
+RENEWAL_S = EXPIRY_S / 6
 
 
 @dataclass
@@ -43,9 +54,34 @@ class OfflineObserver(Measurement):
     _judge: OfflineJudge = field(init=False)
     _limit_at: float = math.inf
     _is_comparing: bool = False
+    _services: dict[str, HostServices] = field(default_factory=dict)
+    _renewals: ExitStack = field(default_factory=ExitStack)
 
     def __post_init__(self) -> None:
         self._judge = OfflineJudge(self.drill)
+
+    def after_baselines(self) -> None:
+        """Read the services that the cut may break; a failed one cannot be read afterwards."""
+        for host in self._affected_hosts() if self.drill.plan.internet_cut else ():
+            with suppress(DriverError):
+                self._services[host] = read_services(self.drill.hosts.runner_of(host), host)
+
+    def on_injected(self) -> None:
+        """Keep the rules from expiring. If that fails, the drill finds that the cut has ended."""
+        runner, host = self.site.background_runner or self.site.runner, undo_host(self.drill.plan)
+
+        def renew() -> None:
+            with suppress(DriverError):
+                runner.run(host, self._step.renew_command(), timeout_s=RENEWAL_S)
+
+        if self.drill.plan.internet_cut:
+            self._renewals.enter_context(self.site.every(RENEWAL_S, renew))
+
+    @property
+    def _step(self) -> CutInternetStep:
+        (step,) = changes_of(self.drill.plan)
+        assert isinstance(step, CutInternetStep)
+        return step
 
     def on_fault_active(self) -> None:
         """Start to count the consents' ``max_duration``, which covers the follow-up faults too."""
@@ -92,6 +128,20 @@ class OfflineObserver(Measurement):
                 logs = read_logs(wait.reader.runner, host, result.owners, result.before)
                 result = result.with_logs(logs)
             judge.hosts[host] = result
+        if len(drill.plans) > 1 and (before := self._services.get(drill.plan.target)):
+            keys = {key for plan in drill.plans[1:] for key in plan.stopped_services}
+            try:
+                judge.bypassing = find_bypassing(
+                    drill.hosts.runner_of(before.host), self._step, before, keys
+                )
+            except DriverError as error:
+                judge.bypassing = error
+
+    def on_reverted(self) -> None:
+        """Stop renewing the rules."""
+        self._renewals.close()
+
+    close = on_reverted
 
     def _deadline(self, budget_s: float) -> float:
         return self.drill.began_at + min(budget_s, self.drill.options.budget_s)
@@ -170,3 +220,9 @@ class OfflineObserver(Measurement):
         """Fail for each local service or name that did not work during the cut."""
         if cut := self.drill.plan.internet_cut:
             yield from self._judge.judge(cut)
+
+    def on_judged(self) -> None:
+        """Restart the services that the cut broke, and that are still broken."""
+        if self.drill.ending is FaultEnding.COMPLETED:
+            broken, started = self._judge.broken_services, {*self._judge.stopped}
+            BrokenServiceRestarter(self.drill, self._services, broken, started).run()
