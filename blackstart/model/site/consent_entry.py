@@ -36,17 +36,21 @@ def _read_protocols(value: object) -> object:
     raise ValueError(f"{value!r} is not a list of protocols; write [nfs], [smb] or [nfs, smb]")
 
 
-def _read_units(value: object) -> object:
+def _read_units(value: object, pattern: str = parameters.SERVICE_NAME) -> object:
     names = [value] if isinstance(value, str) else value
     if not isinstance(names, list | tuple) or not names:
         raise ValueError(f"{value!r} is not a list of services; write [nginx, redis], or {ALL}")
     for name in names:
-        if not isinstance(name, str) or not re.fullmatch(parameters.SERVICE_NAME, name):
+        if not isinstance(name, str) or not re.fullmatch(pattern, name):
             raise ValueError(
                 f"{name!r} is not the name of a unit or container; write it as systemctl or "
                 "docker ps prints it"
             )
     return tuple(dict.fromkeys(names))
+
+
+def _read_exclusions(value: object) -> object:
+    return _read_units(value, rf"{parameters.SERVICE_NAME}(/{parameters.SERVICE_NAME}){{0,2}}")
 
 
 class Consent(InventorySection):
@@ -77,9 +81,10 @@ class Consent(InventorySection):
     """The systemd units and containers that a scenario may break; each also gets a drill of its
     own. ``all`` stands for every one that is safe to break, and can be combined with names."""
     exclude_units: Annotated[
-        tuple[str, ...], BeforeValidator(_read_units, json_schema_input_type=list[str] | str)
+        tuple[str, ...], BeforeValidator(_read_exclusions, json_schema_input_type=list[str] | str)
     ] = Field(default=(), exclude_if=not_)
-    """The units and containers that the fault must never take down, not even with another."""
+    """The units and containers that the fault must never take down, not even with another. A
+    Compose container also matches as ``SERVICE``, ``PROJECT/SERVICE`` or ``PROJECT``."""
 
     after_restart: bool = Field(default=False, exclude_if=not_)
     """Whether a node also renews its lease after a drill has restarted MAAS, DHCP or DNS. Only for

@@ -17,6 +17,7 @@ from blackstart.observe.services import names
 from blackstart.observe.services.effects import (
     JOB,
     REMOVED,
+    stopped_as_unneeded,
     stopped_wants,
     taken_along,
     why_not_restorable,
@@ -28,7 +29,7 @@ from blackstart.observe.services.protected import (
     protected_class,
 )
 
-KILL, STOP = "service-kill", "service-stop"
+KILL, RESTART, STOP = "service-kill", "service-restart", "service-stop"
 UNIDENTIFIED = "not all of its processes could be identified"
 EXCLUDED = "in `exclude_units:`"
 NO_PROCESS = "no lasting process"
@@ -43,21 +44,18 @@ class ServiceSelection:
     Attributes:
         omitted: The reason for each running service that ``all`` leaves out.
         errors: A message for each name that selects nothing.
-        unmatched_exclusions: The names in ``exclude_units:`` that match nothing on the host.
     """
 
     chosen: list[HostService] = field(default_factory=list)
     omitted: dict[HostService, str] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
-    unmatched_exclusions: list[str] = field(default_factory=list)
 
 
 def choose(
     services: HostServices, units: Collection[str], fault: str, excluded: Collection[str] = ()
 ) -> ServiceSelection:
     """Return the services that these names, which may include ``all``, select for a fault."""
-    unmatched = [name for name in excluded if not find_excluded(services, name)]
-    choice, named = ServiceSelection(unmatched_exclusions=unmatched), []
+    choice, named = ServiceSelection(), []
     # A socket or timer gets no drill of its own, but a scenario may need it to be listed.
     without_drill = {ALL, *(unit.name for unit in services.auxiliary_units)}
     without_drill.update(name for name in units if name.startswith(NAME_PREFIXES))
@@ -160,7 +158,7 @@ def why_omitted(
         return f"controlled by {service.runner}"
     if reason := protected_class(service) or find_obstacle(service, fault):
         return reason
-    if reason := why_excluded(services, service, excluded):
+    if reason := why_excluded(services, service, fault, excluded):
         return reason
     reasons = {
         "no main process": fault == KILL and not service.has_main_process,
@@ -199,18 +197,31 @@ def _why_spared(services: HostServices, service: HostService, fault: str) -> str
 
 
 def why_excluded(
-    services: HostServices, service: HostService, excluded: Collection[str]
+    services: HostServices,
+    service: HostService,
+    fault: str,
+    excluded: Collection[str],
+    other_targets: Collection[HostService] = (),
 ) -> str | None:
     """Return how ``exclude_units:`` spares a service, or one that goes down with it."""
+    # A unit with a pending restart job still needs its dependencies.
+    stopped = () if fault == RESTART and service.kind == "unit" else (service, *other_targets)
     for name in excluded:
         matching = find_excluded(services, name)
         if service in matching:
             return EXCLUDED
-        if not matching and get_close_matches(name, (service.name, service.short_name), cutoff=0.8):
-            return f"similar to the excluded name {name}, which matches nothing"
+        # A plain name that only matches a Compose label may be a misspelling of another service.
+        is_certain = matching if "/" in name else _find_by_own_name(services, name)
+        spellings = (service.name, service.short_name, *(() if matching else service.other_names))
+        if not is_certain and get_close_matches(name, spellings, cutoff=0.8):
+            remark = "" if matching else ", which matches nothing"
+            return f"similar to the excluded name {name}{remark}"
         for other in taken_along(services, service):
             if other in matching:
                 return f"takes down {other.short_name}: {EXCLUDED}"
+        for other in stopped_as_unneeded(services, stopped, is_kill=_kills(fault)):
+            if other in matching:
+                return f"takes down {other.short_name} through StopWhenUnneeded=: {EXCLUDED}"
     return None
 
 
@@ -219,22 +230,30 @@ def find_excluded(services: HostServices, name: str) -> list[HostService]:
 
     That includes the instances of a template, and the sockets and timers that start a match.
     """
-    matching = [service for service in services.by_key.values() if _has_name(service, name)]
-    matching += (*resolve(services, name), *resolve(services, f"{name}.service"))
+    matching = _find_by_own_name(services, name)
+    matching += (service for service in services.by_key.values() if name in service.other_names)
     triggers = (services.by_key.get(key) for service in matching for key in service.triggers)
     return [*matching, *filter(None, triggers)]
 
 
 def is_excluded(inventory: Inventory, host: str, service: HostService) -> bool:
     """Return whether any consent of a host, even an expired one, excludes a service."""
-    consents = inventory.may_break(host).values()
-    return any(_has_name(service, name) for consent in consents for name in consent.exclude_units)
+    services, consents = HostServices.of(host, [service]), inventory.may_break(host).values()
+    excluded = (name for consent in consents for name in consent.exclude_units)
+    return any(
+        find_excluded(services, name) or {name, f"{name}.service"} & {*service.aliases}
+        for name in excluded
+    )
 
 
-def _has_name(service: HostService, name: str) -> bool:
+def _find_by_own_name(services: HostServices, name: str) -> list[HostService]:
     template = f"{name.removesuffix('.service').removesuffix('@')}@"
-    own = (service.name, service.target_on("").consent_name, *service.aliases)
-    return name in own or f"{name}.service" in own or service.name.startswith(template)
+    matching = [
+        service
+        for service in services.by_key.values()
+        if name in (service.name, service.short_name) or service.name.startswith(template)
+    ]
+    return [*matching, *resolve(services, name), *resolve(services, f"{name}.service")]
 
 
 def _kills(fault: str) -> bool:

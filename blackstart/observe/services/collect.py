@@ -30,11 +30,14 @@ from blackstart.pace import paced
 READ_S = paced(180.0)
 _SHELL = sections.ShellScriptFile(__file__)
 _DEPENDENTS = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
+_NEEDED_BY = ("RequiredBy", "RequisiteOf", "BoundBy", "WantedBy", "UpheldBy")
 _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
+_RESTARTS_AFTER_KILL = ("always", "on-failure", "on-abnormal", "on-abort")
 _PROPERTIES = (
     *("Id", "Names", "ActiveState", "Type", "MainPID", "ControlGroup", "Transient", "Restart"),
     *("TriggeredBy", "RefuseManualStop", "RefuseManualStart", "UnitFileState"),
     *("WantedBy", "ExecStop", "DropInPaths", "Wants", "ConditionResult"),
+    *("StopWhenUnneeded", "UpheldBy"),
     *_DEPENDENTS,
     *_ACTIONS,
 )
@@ -198,6 +201,8 @@ def _unit(properties: Mapping[str, str]) -> HostService:
         dependents=names(*_DEPENDENTS),
         triggers=triggers,
         wants=tuple(name for name in names("Wants") if name.endswith(".service")),
+        needed_by=names(*_NEEDED_BY) if properties.get("StopWhenUnneeded") == "yes" else (),
+        restarts_after_kill=properties.get("Restart") in _RESTARTS_AFTER_KILL,
         was_stopped=names("ActiveState", "ConditionResult") == ("inactive", "yes")
         and not (is_oneshot or has_socket or is_bus_activated),
         has_main_process=properties.get("MainPID", "0") != "0",

@@ -41,17 +41,17 @@ def missing_consent(
         return MissingConsent(describe_missing(services, target.name))
     if obstacle := find_obstacle(service, fault):
         return MissingConsent(f"{fault} cannot be drilled on {service.name} ({obstacle})")
-    return find_exclusion(services, [service], excluded) or _check_listed(
+    return find_exclusion(services, [service], fault, excluded) or _check_listed(
         services, units, fault, service, services.running
     )
 
 
 def find_exclusion(
-    services: HostServices, targets: Sequence[HostService], excluded: Collection[str]
+    services: HostServices, targets: Sequence[HostService], fault: str, excluded: Collection[str]
 ) -> MissingConsent | None:
     """Return the problem if a target, or anything that goes down with one, is excluded."""
     for service in targets:
-        if reason := why_excluded(services, service, excluded):
+        if reason := why_excluded(services, service, fault, excluded, targets):
             return MissingConsent(f"it would break {service.name} ({reason})")
     return None
 

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from blackstart.model.faults.service_target import Manager, Namespace, service_key
+from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.observe.services.model import HostService
 
 _FIELDS = (
@@ -79,6 +80,24 @@ def parse_containers(lines: Sequence[str]) -> list[ContainerInspectRow]:
     return sorted(containers, key=lambda container: container.started_at)
 
 
+def _other_names(
+    container: ContainerInspectRow, others: Sequence[ContainerInspectRow]
+) -> tuple[str, ...]:
+    """Return the names from Compose and Swarm, and those that results use for a random name."""
+    labels = container.labels or {}
+    project, service, number = (
+        labels.get(f"com.docker.compose.{key}", "")
+        for key in ("project", "service", "container-number")
+    )
+    names = [project, service, labels.get("com.docker.swarm.service.name", "")]
+    if project and service:
+        names += (f"{project}/{service}", f"{project}/{service}/{number}")
+    elif RANDOM_NAME.fullmatch(container.name):
+        for _ in others:  # its number depends on the order of a listing
+            names.append(key_by_image(container.image, names))
+    return tuple(filter(None, names))
+
+
 def describe_container(
     container: ContainerInspectRow, others: Sequence[ContainerInspectRow]
 ) -> HostService:
@@ -98,6 +117,7 @@ def describe_container(
     )
     return HostService(
         name=container.name,
+        other_names=_other_names(container, others),
         manager=container.engine,
         state="active" if container.status == "running" else container.status,
         image=container.image,

@@ -42,6 +42,32 @@ def taken_along(
         waiting += (name for name in dict.fromkeys(further) if name not in waiting)
 
 
+def stopped_as_unneeded(
+    services: HostServices, targets: Collection[HostService], *, is_kill: bool
+) -> Iterator[HostService]:
+    """Yield what stops through ``StopWhenUnneeded=`` after a stop or kill of the targets.
+
+    A unit that systemd is about to restart still needs its dependencies.
+    """
+    down = {target.key for target in targets if not (is_kill and target.restarts_after_kill)}
+    down |= {other.key for target in targets for other in taken_along(services, target)}
+
+    def stays_active(key: str) -> bool:
+        if unit := services.by_key.get(key):
+            return unit.is_running and not unit.is_job and key not in down
+        return key.endswith((".device", ".slice"))  # the listing omits these types
+
+    while unneeded := [
+        service
+        for unit in services.by_key.values()
+        if unit.is_running and unit.key not in down and not down.isdisjoint(unit.needed_by)
+        if not any(map(stays_active, unit.needed_by))
+        for service in (unit, *taken_along(services, unit))
+    ]:
+        yield from unneeded
+        down.update(service.key for service in unneeded)
+
+
 def left_stopped_by(services: HostServices, targets: Collection[HostService]) -> set[HostService]:
     """Return the dependents that a stop of the targets ends, and their start need not bring back.
 

@@ -24,6 +24,7 @@ class HostService:
     """A systemd unit of any type, or a running container.
 
     Attributes:
+        other_names: The names that results also use for a container, such as its Compose service.
         programs: The command names of its processes.
         pids: The IDs of its processes.
         files: The devices that it has open or was given, and the files that it has open to write.
@@ -31,6 +32,8 @@ class HostService:
         dependents: The keys of the services that go down with it.
         triggers: The sockets, timers and paths that start it.
         wants: The units that systemd starts with it.
+        needed_by: For a unit with ``StopWhenUnneeded=``, the units that keep it running.
+        restarts_after_kill: Whether systemd restarts the unit after SIGKILL.
         was_stopped: Whether it is a daemon that has run in this boot, and is inactive now.
         ends_host: Whether systemd reboots or powers off the host when the unit ends.
         is_temporary: Whether it disappears when it stops.
@@ -48,12 +51,15 @@ class HostService:
     manager: Manager = "systemd"
     state: str = "active"
     aliases: tuple[str, ...] = ()
+    other_names: tuple[str, ...] = ()
     programs: frozenset[str] = frozenset()
     files: frozenset[str] = frozenset()
     carries_login: bool = False
     dependents: tuple[str, ...] = ()
     triggers: tuple[str, ...] = ()
     wants: tuple[str, ...] = ()
+    needed_by: tuple[str, ...] = ()
+    restarts_after_kill: bool = False
     was_stopped: bool = False
     has_main_process: bool = True
     is_oneshot: bool = False

@@ -32,8 +32,6 @@ def describe_choice(
         parts.append(f"{count} more ({' or '.join(UNLISTED)})")
     if parts:
         yield f"`all` omits: {'; '.join(parts)}"
-    if unmatched := ", ".join(choice.unmatched_exclusions):
-        yield f"`exclude_units:` names {unmatched}, which {host} does not run; check the spelling"
 
 
 def describe_undrilled(

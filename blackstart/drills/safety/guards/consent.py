@@ -15,7 +15,11 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.drills.safety.guards.service_consent import refuse_services, units_to_list
+from blackstart.drills.safety.guards.service_consent import (
+    describe_unmatched_exclusions,
+    refuse_services,
+    units_to_list,
+)
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import FILE_NAME, journals
 from blackstart.drills.safety.open_faults import find_open_faults
@@ -122,9 +126,11 @@ class TargetConsentGuard:
                 f"the consent of {plan.target} to {plan.fault} does not allow a renewal after "
                 "another fault; add `after_restart: true` to that consent"
             )
+        warning = describe_unmatched_exclusions(request.site, plan)
         if (missing := refuse_services(request.site, plan)) is None:
-            return None
-        return missing.problem + (_hint(request, plan.target, today) if missing.names else "")
+            return SafetyGuardApproval(warning, is_unproven=True) if warning else None
+        problem = "; ".join(filter(None, (missing.problem, warning)))
+        return problem + (_hint(request, plan.target, today) if missing.names else "")
 
 
 def _refuse_target(request: SafetyGuardContext, host: str, today: date) -> str | None:

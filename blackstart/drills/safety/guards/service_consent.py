@@ -16,6 +16,7 @@ from blackstart.model.faults.parameters import UNITS
 from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_entry import Consent
+from blackstart.observe.services.choice import find_excluded
 from blackstart.observe.services.collect import services_of
 from blackstart.observe.services.consent import (
     MissingConsent,
@@ -55,6 +56,23 @@ def refuse_services(site: SiteDrivers, plan: FaultPlan) -> MissingConsent | None
     return MissingConsent(text, missing.names)
 
 
+def describe_unmatched_exclusions(site: SiteDrivers, plan: FaultPlan) -> str:
+    """Return a warning about the names in ``exclude_units:`` that match nothing, if any."""
+    consent = site.inventory.may_break(plan.target).get(plan.fault)
+    if consent is None or not consent.exclude_units or not site.lists_services:
+        return ""
+    try:
+        services = _read_services(site, plan)
+    except DriverError:  # `refuse_services` refuses if the exclusions matter
+        return ""
+    listable = (name for name in consent.exclude_units if not name.startswith("pod:"))
+    unmatched = ", ".join(name for name in listable if not find_excluded(services, name))
+    return unmatched and (
+        f"`exclude_units:` of {plan.fault} matches no running service on {plan.target} for "
+        f"{unmatched}; check the spelling, unless that service is stopped"
+    )
+
+
 def units_to_list(site: SiteDrivers, plan: FaultPlan) -> tuple[str, ...]:
     """Return the names that ``units:`` must gain for a plan, once the consent has that key."""
     host, fault, keys = plan.target, plan.fault, plan.targeted_services
@@ -92,7 +110,7 @@ def _find_missing_consent(
         return find_excluded_victim(services, consent.exclude_units)
     targets = {key: services.find(key) or _assume_service(key) for key in plan.targeted_services}
     unique = list(dict.fromkeys(targets.values()))
-    if exclusion := find_exclusion(services, unique, consent.exclude_units):
+    if exclusion := find_exclusion(services, unique, plan.fault, consent.exclude_units):
         return exclusion
     if plan.named_service is not None:
         return missing_consent(services, consent.units, plan.fault, plan.named_service)

@@ -36,14 +36,18 @@ def simulated_refusal(tmp_path, fault, inventory=None, **keys):
     return answer("consent", request_for(tmp_path, inventory=inventory, fault=fault)).refusal
 
 
-def refusal_on(tmp_path, host, steps, *, fault="service-restart", target="a1", **keys):
-    """Return the refusal of a plan of these steps, on a host that runs ``host`` or is down."""
+def refusal_on(*arguments, **keys):
+    return result_on(*arguments, **keys).refusal
+
+
+def result_on(tmp_path, host, steps, *, fault="service-restart", target="a1", **keys):
+    """Return the guard's result for these steps, on a host that runs ``host`` or is down."""
     request = request_for(tmp_path, inventory=with_consent(shared_site(), target, fault, **keys))
     changes = {"changes": [step.model_dump() for step in steps]}
     plan = FaultPlan(fault, target, FaultReversibility.REVERSIBLE, (), (), parameters=changes)
     runner = Runner({target: host} if host else {})
     request = at(replace(request, plan=plan), runner=runner, lists_services=True)
-    return answer("consent", request).refusal
+    return answer("consent", request)
 
 
 def shipped_service_faults():
@@ -124,6 +128,25 @@ def test_exclusion_covers_instances_triggers_and_aliases(tmp_path, unit, exclude
     host.unit("app", "app", TriggeredBy="app.socket")
     refusal = refusal_on(tmp_path, host, [RestartUnitStep(unit=unit)], exclude_units=(excluded,))
     assert "exclude_units" in refusal
+
+
+@pytest.mark.parametrize("units", [("all",), ("nginx",), ("cron",)])
+def test_exclusion_that_matches_nothing_is_a_warning(tmp_path, units):
+    excluded = ("jellyfin", "wiki", "mosquitto", "pod:dns.default")
+    steps = [RestartUnitStep(unit="nginx.service")]
+    result = result_on(tmp_path, stock_host(), steps, units=units, exclude_units=excluded)
+    assert "matches no running service on a1 for jellyfin; check" in result.display_text
+    assert not result.is_routine
+    assert result.blocks_drill == (units == ("cron",))
+
+
+def test_plan_that_stops_all_users_of_an_excluded_unit_is_refused(tmp_path):
+    host = stock_host().unit("viewer", "viewer").unit("recorder", "recorder")
+    host.unit("camera", "cam", StopWhenUnneeded="yes", WantedBy="viewer.service recorder.service")
+    steps = [StopUnitStep(unit=f"{name}.service") for name in ("viewer", "recorder")]
+    keys = {"fault": "service-stop", "exclude_units": ("camera",)}
+    assert result_on(tmp_path, host, steps[:1], **keys).is_routine
+    assert "camera through StopWhenUnneeded=" in refusal_on(tmp_path, host, steps, **keys)
 
 
 def test_listed_unit_needs_the_protected_units_that_stop_with_it(tmp_path):

@@ -12,7 +12,6 @@ from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.services.choice import choose
 from blackstart.observe.services.consent import missing_consent
 from blackstart.observe.services.effects import taken_along
-from blackstart.observe.services.report import describe_choice
 from tests.support.hosts.stock_host import Host, stock_host
 
 CONTAINER = "ab" * 32
@@ -117,14 +116,8 @@ def test_exclusion_spares_a_service_and_whatever_would_take_it_down():
     assert "takes down wiki: in `exclude_units:`" in problem
 
 
-def test_misspelt_exclusion_spares_similar_names_and_is_reported():
-    services = stock_host().services
-    choice = choose(services, ["all"], RESTART, ["ngnix"])
-    assert "nginx" not in [service.short_name for service in choice.chosen]
-    assert (
-        "names ngnix, which a1 does not run"
-        in [*describe_choice(services, RESTART, choice, {})][-1]
-    )
+def test_misspelt_exclusion_spares_similar_names():
+    assert "similar to the excluded name ngnix" in omitted(stock_host(), ["ngnix"])["nginx"]
 
 
 @pytest.mark.parametrize(("excluded", "error"), [("all", "remove the consent"), ("b", "both")])
