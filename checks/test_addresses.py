@@ -41,9 +41,13 @@ def test_every_source_agrees(node_or_guest: str, facts: SiteFacts, inventory: In
     """All sources of address information agree on the machine's address.
 
     A guest whose certificate or DNS record has a different address is running but unreachable.
+
+    Notes: A node fails if its address is neither leased nor in its saved configuration, while DHCP
+    has leased another address to the same NIC.
     """
     name = node_or_guest
-    _skip_unless_compared(inventory, facts, name)
+    if name in inventory.guests or not node_address_book_row(inventory, facts, name).other_leases:
+        _skip_unless_compared(inventory, facts, name)
     if name in inventory.guests and not guest_address_book_row(inventory, facts, name).cells:
         pytest.skip(
             f"the inventory declares no other source for the address of {name}, such as DNS or DHCP"
@@ -60,7 +64,7 @@ def test_address_outlives_a_dhcp_restart(
     MAAS drops dynamic host entries the next time that it starts dhcpd.
 
     Notes: A node is checked only if a DHCP server that was read assigns its address. An address
-    without a lifetime, which BusyBox's DHCP client also sets, counts as static.
+    without a lifetime, which BusyBox's DHCP client also sets, is not checked.
     """
     name = node_or_guest
     _skip_unless_compared(inventory, facts, name)

@@ -36,7 +36,7 @@ def addresses(inventory_file: str, output: Path | None) -> None:
     require_site(inventory)
     with connect(inventory, rack_secrets=enter_location(inventory).secrets) as site:
         facts = site.facts()
-        networks = collect_node_networks(site.runner, facts)
+        networks = collect_node_networks(site.runner, inventory, facts)
     book = address_book(inventory.with_observed_network(networks), facts)
     judged = evaluate_address_book(book)
     # FORCE_COLOR makes rich treat every output as a terminal, but a pipe has no width.

@@ -69,6 +69,7 @@ class GuestAddressRow(Record):
         configured: ``None`` if it could not be read.
         is_compared: Whether the cells decide a verdict. For a node, they do only if a DHCP server
             that was read assigns its address.
+        other_leases: The leases on a node's NIC, if its declared address is not known to be saved.
         reservation_fix: The commands that reserve the address in MAAS, if MAAS would accept them.
     """
 
@@ -79,6 +80,7 @@ class GuestAddressRow(Record):
     cells: tuple[AddressTableCell, ...]
     kind: Literal["guest", "node"] = "guest"
     is_compared: bool = Field(default=True, exclude=True)
+    other_leases: tuple[str, ...] = Field(default=(), exclude=True)
     reservation_fix: SkipValidation[str] = Field(default="", exclude=True)
 
     def of(self, column: Column) -> tuple[AddressTableCell, ...]:

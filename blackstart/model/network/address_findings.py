@@ -82,6 +82,8 @@ def evaluate_address_book(book: IpAddressTable) -> AddressCheckResults:
     for row in book.rows:
         if row.is_compared:
             found += [*_find_disagreeing_sources(row), *_check_address_is_fixed(book, row)]
+        elif row.other_leases:
+            found.append(_describe_unsaved_address(row))
         found += _check_machine_outside_dynamic_ranges(book, row)
     if not any(row.is_compared or any(cell.agrees for cell in row.cells) for row in book.rows):
         text = (
@@ -129,6 +131,26 @@ def _find_disagreeing_sources(
                 f"but '{_cell_label(cell)}' shows {says} ({cell.source})"
             )
             yield AddressFinding(kind="disagrees", subject=row.guest, text=text)
+
+
+def _describe_unsaved_address(row: GuestAddressRow) -> AddressFinding | UnprovenAddressCheck:
+    """Report a node whose NIC has a lease for another address, and may boot with only that one."""
+    (cell,) = row.of("configured")
+    leases = f"DHCP has leased {', '.join(row.other_leases)} to its NIC"
+    if cell.error is not None:
+        text = f"cannot confirm that a boot restores {row.declared} on {row.guest}: {leases}"
+        return UnprovenAddressCheck(
+            kind="disagrees", subject=row.guest, text=f"{text}; {cell.error}", because=cell.because
+        )
+    text = (
+        f"{row.guest} has {row.declared} only until its next boot: {leases}, and its saved "
+        f"network configuration does not set {row.declared}"
+    )
+    fix = (
+        f"reserve {row.declared} for {row.mac} on the DHCP server and renew the lease, or add the "
+        f"address to the network configuration of {row.guest}"
+    )
+    return AddressFinding(kind="disagrees", subject=row.guest, text=text, fix=fix)
 
 
 def _check_address_is_fixed(

@@ -40,7 +40,7 @@ def node_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> 
     # A bond has a host entry for each of its ports, so one entry that agrees is enough.
     confirmed = {cell.column for cell in dhcp_cells if cell.agrees}
     cells = [
-        *_configured_cells(name, settings),
+        *_configured_cells(inventory, name, nic, settings),
         *(
             cell
             if is_compared and (cell.binding or cell.column not in confirmed)
@@ -58,6 +58,7 @@ def node_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> 
         configured=settings,
         cells=tuple(cells),
         is_compared=is_compared,
+        other_leases=nic.other_leases,
         reservation_fix=reservation_fix(inventory, facts, name, nic.mac) if is_compared else "",
     )
 
@@ -108,11 +109,24 @@ def _without_disagreement(cell: AddressTableCell) -> AddressTableCell:
     return cell.model_copy(update={"agrees": cell.agrees or None})
 
 
-def _configured_cells(name: str, settings: NicAddressConfig | None) -> Iterator[AddressTableCell]:
+def _configured_cells(
+    inventory: Inventory, name: str, nic: NodeNic, settings: NicAddressConfig | None
+) -> Iterator[AddressTableCell]:
     if settings is not None:
         yield AddressTableCell(
             column="configured", says=(settings.mode,), source=f"ssh {name}: ip addr"
         )
+    elif nic.mode is NodeAddressMode.UNCONFIRMED:
+        is_saved = inventory.observed_network.hosts[name].is_address_saved
+        assert is_saved is not None
+        if not nic.other_leases:
+            yield AddressTableCell(column="configured", says=("unknown",), source=is_saved.source)
+        elif not is_saved.known:
+            yield unread_cell("configured", is_saved, "ssh")
+        else:
+            yield AddressTableCell(
+                column="configured", says=("temporary",), agrees=False, source=is_saved.source
+            )
 
 
 def _reported_address_cells(

@@ -1,7 +1,7 @@
 """Find the NIC that has a node's declared address. The inventory declares no MAC for a node.
 
-An address counts as leased if it has a lifetime. BusyBox's DHCP client sets none, so its addresses
-count as static.
+An address counts as leased if it has a lifetime, and as static if the saved configuration sets it.
+BusyBox's DHCP client sets no lifetime, so its addresses are unconfirmed.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.values.ip_addresses import family
 
 
 class NodeAddressMode(Enum):
@@ -20,6 +21,8 @@ class NodeAddressMode(Enum):
 
     DHCP = auto()
     STATIC = auto()
+    UNCONFIRMED = auto()
+    """The address has no lifetime, and no saved configuration is known to set it."""
     FORWARDED = auto()
     """No NIC of the node has the address, which reaches it through NAT, a tunnel or loopback."""
     UNKNOWN = auto()
@@ -28,12 +31,16 @@ class NodeAddressMode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class NodeNic:
-    """The NIC with a node's declared address; ``mac`` is empty if it is unknown or has none."""
+    """The NIC with a node's declared address; ``mac`` is empty if it is unknown or has none.
+
+    ``other_leases`` are the addresses that DHCP has given to the NIC beside an unconfirmed one.
+    """
 
     address: IPv4Address | IPv6Address
     names: tuple[str, ...]
     mode: NodeAddressMode
     mac: str = ""
+    other_leases: tuple[str, ...] = ()
 
 
 def node_nic(inventory: Inventory, name: str, facts: SiteFacts | None = None) -> NodeNic:
@@ -46,10 +53,33 @@ def node_nic(inventory: Inventory, name: str, facts: SiteFacts | None = None) ->
         interface = network.addresses.get(str(address))
         if interface is None:
             return NodeNic(address, names, NodeAddressMode.FORWARDED)
-        mode = NodeAddressMode.DHCP if str(address) in network.leased else NodeAddressMode.STATIC
-        return NodeNic(address, names, mode, network.macs.get(interface, ""))
+        mac, is_saved = network.macs.get(interface, ""), network.is_address_saved
+        if str(address) in network.leased:
+            return NodeNic(address, names, NodeAddressMode.DHCP, mac)
+        if is_saved is None or is_saved.value:
+            return NodeNic(address, names, NodeAddressMode.STATIC, mac)
+        leased = {*network.leased, *(_active_leases(facts, mac) if facts else ())}
+        others = tuple(
+            other
+            for other in sorted(leased)
+            if other != str(address) and network.addresses.get(other) == interface
+        )
+        # A client that sets no lifetime may hold several leases.
+        if address.version != 4 or (
+            str(address) in leased and {*others}.isdisjoint(network.leased)
+        ):
+            others = ()
+        return NodeNic(address, names, NodeAddressMode.UNCONFIRMED, mac, others)
     macs = _recorded_macs(facts, str(address)) if facts is not None else ()
     return NodeNic(address, names, NodeAddressMode.UNKNOWN, next(filter(None, macs), ""))
+
+
+def _active_leases(facts: SiteFacts, mac: str) -> Iterator[str]:
+    """Yield the IPv4 addresses that the DHCP servers have leased to a MAC address."""
+    for server in facts.dhcp.values():
+        for lease in server.leases.value or ():
+            if lease.mac == mac and lease.held_at(facts.taken_at) and family(lease.address) == 4:
+                yield lease.address
 
 
 def _recorded_macs(facts: SiteFacts, address: str) -> Iterator[str | None]:

@@ -4,7 +4,7 @@ from operator import not_
 
 from pydantic import Field
 
-from blackstart.model.values.observed import Record
+from blackstart.model.values.observed import Observed, Record
 
 
 class HostNetwork(Record):
@@ -17,6 +17,8 @@ class HostNetwork(Record):
         gateways: The next hops of its default routes.
         macs: The MAC address of each of its interfaces that has an address.
         leased: Its IPv4 addresses with a limited lifetime, which only a DHCP client sets.
+        is_address_saved: Whether a node's saved configuration sets its declared address; ``None``
+            if that was not asked. Stored facts omit it.
     """
 
     addresses: dict[str, str] = Field(default_factory=dict)
@@ -26,6 +28,7 @@ class HostNetwork(Record):
     gateways: tuple[str, ...] = ()
     macs: dict[str, str] = Field(default_factory=dict, exclude_if=not_)
     leased: tuple[str, ...] = Field(default=(), exclude_if=not_)
+    is_address_saved: Observed[bool] | None = Field(default=None, exclude_if=not_)
 
 
 class GuestNics(Record):

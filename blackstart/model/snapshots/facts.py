@@ -5,8 +5,9 @@ nothing may be concluded from it.
 """
 
 from operator import not_
+from typing import Any
 
-from pydantic import Field
+from pydantic import Field, SerializerFunctionWrapHandler, field_serializer
 
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLeaseTestResult
 from blackstart.model.network.dhcp_offer import DhcpOffer
@@ -218,3 +219,11 @@ class SiteFacts(Record):
     """The facts from MAAS; ``None`` if the inventory does not declare it."""
     k3s: K3sFacts | None = None
     """The k3s cluster; ``None`` where none is declared."""
+
+    @field_serializer("undeclared_at_start", mode="wrap")
+    def _omit_saved_addresses(self, census: Any, write: SerializerFunctionWrapHandler) -> Any:
+        """Omit ``is_address_saved``, which is not part of the stored format."""
+        written = write(census)
+        for host in (written or {}).get("hosts", {}).values():
+            (host.get("network") or {}).pop("is_address_saved", None)
+        return written

@@ -2,7 +2,7 @@
 # shellcheck disable=SC2154 # `places` comes from by_hand.sh
 # shellcheck disable=SC2086 # lists are split into words on purpose
 
-#: addresses
+#: configured
 # Only files that assign addresses count, without their comments. A server's listen address,
 # /etc/hosts and backup copies mention an address but do not assign it.
 network_files='' unreadable=''
@@ -63,6 +63,29 @@ ipv4_pattern() {
     while [ "$sign" != "${sign#*@}" ]; do sign="${sign%%@*}[.]${sign#*@}"; done
     sign="(^|[^0-9.#])$sign([^0-9.]|\$)"
 }
+other='^[[:space:]-]*((ipv[46]_?)?(default)?(gateway|gw)|dns|name|ntp|via|to:|static (rou|dom)|route)'
+# In netplan's lists an address without a prefix length is that of a name server.
+other="$other|^[[:space:]]*(addresses:|-)[^/]*\$|iptables"
+
+#: saved
+# An IPv4 address with a lifetime is a lease, so its configuration is not searched.
+address=@ADDRESS@
+entry=$(ip -o addr show | grep -F " $address/") || { echo no; exit; }
+case $entry in *' inet '*' dynamic '*) echo no; exit ;; esac
+ipv4_pattern "$address"
+if configured "$sign" "$other|^[[:space:]]*(listen|connect_address|hosts?):" ||
+    grep -qsF "ip=$address:" /proc/cmdline ||
+    grep -rqsE -e '(^|^[^#!]*([{]|name="ip" value="))[[:space:]]*'"$address([^0-9]|\$)" \
+        /etc/keepalived /etc/ctdb/public_addresses /var/lib/pacemaker/cib/cib.xml
+then echo yes; exit; fi
+unknown() { echo "$1" >&2; exit 1; }
+[ -O / ] || unknown 'only root can search all files that a boot reads'
+script=$(grep -rlsIE -e "^[^#]*(ip .*(add|replace)|ifconfig)[^#]*$sign" $places | head -n 1)
+[ -z "$script" ] || unknown "$script adds it, but it is not known whether that runs at boot"
+case $entry in *" $address/32 "*) unknown 'a failover daemon or cloud agent may add it' ;; esac
+echo no
+
+#: addresses
 # Old DHCP clients add addresses without a lifetime. dhcpcd's leases are binary, and the kernel may
 # get its address from its command line, as with a network root.
 leased=no leases=''
@@ -87,9 +110,6 @@ single=compare
 for place in /etc/keepalived /etc/frr /etc/ctdb /var/lib/cloud; do
     [ ! -d $place ] || single=skip
 done
-other='^[[:space:]-]*((ipv[46]_?)?(default)?(gateway|gw)|dns|name|ntp|via|to:|static (rou|dom)|route)'
-# In netplan's lists an address without a prefix length is that of a name server.
-other="$other|^[[:space:]]*(addresses:|-)[^/]*\$|iptables"
 [ $leased = yes ] || [ -d /var/lib/kubelet ] || [ -d /var/lib/pacemaker ] ||
     ip -o addr show scope global permanent | while read -r number card family address rest; do
         case $card in en*|eth*|vmbr*|br[0-9]*|bond*|vlan*|wl*) ;; *) continue ;; esac

@@ -15,6 +15,7 @@ from blackstart.model.network.site_network import HostNetwork
 from blackstart.model.site.census import UndeclaredMount
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.observe.collect.host.addresses import saved_address_section
 from blackstart.observe.collect.host.docker import ACTIVE, read_engine
 from blackstart.observe.collect.host.files import files_section
 from blackstart.observe.collect.host.mounts import FSTAB, read_fstab, read_mounted
@@ -22,6 +23,7 @@ from blackstart.observe.collect.host.neighbours import (
     CACHED_NEIGHBOURS,
     NEIGHBOURS,
     parse_host_network,
+    with_saved_address,
 )
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, derive_fact
 from blackstart.observe.collect.host.survey import KINDS
@@ -67,10 +69,12 @@ def read_contents(
 ) -> HostWorkloads:
     """Read a host's hypervisors, mounts and, if requested, containers. Raises ``DriverError``."""
     neighbours = NEIGHBOURS if inventory.compare.requests else CACHED_NEIGHBOURS
-    sections = (*_SECTIONS, neighbours, *(_DOCKER if containers else ()))
+    saved = [saved_address_section(inventory, host)] if host in inventory.nodes else []
+    sections = (*_SECTIONS, neighbours, *saved, *(_DOCKER if containers else ()))
     reader = FactParser(host, sections, run(runner, host, sections, timeout_s=timeout_s))
     mounted = reader.fact("mounted", lambda lines: tuple(read_mounted(lines)))
     fstab = reader.fact_from_file(FSTAB, lambda rows: read_fstab(rows)[0])
+    network = reader.fact(neighbours.name, parse_host_network).value
     declared = {mount.path for mount in inventory.mounts.values() if mount.host == host}
 
     def undeclared_mounts(now: Iterable[MountedFilesystem]) -> tuple[UndeclaredMount, ...]:
@@ -81,7 +85,7 @@ def read_contents(
         kinds=reader.fact("kinds", tuple),
         mounts=derive_fact(mounted, undeclared_mounts) if fstab.known else propagate_unknown(fstab),
         containers=_undeclared_containers(reader, inventory, host) if containers else None,
-        network=reader.fact(neighbours.name, parse_host_network).value,
+        network=with_saved_address(network, reader) if network and saved else network,
     )
 
 

@@ -6,10 +6,10 @@ from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 
-from blackstart.drivers.sections import ShellScriptFile, shell_section
+from blackstart.drivers.sections import ShellScriptFile, parse_yes_no, shell_section
 from blackstart.linux import resolvers
 from blackstart.model.network.site_network import HostNetwork
-from blackstart.observe.collect.host.subject import Lines
+from blackstart.observe.collect.host.subject import FactParser, Lines
 
 _SH = ShellScriptFile(__file__)
 _TABLES = _SH("tables") + resolvers.SCRIPT
@@ -18,6 +18,12 @@ _SOURCE = "ip neigh, bridge fdb"
 NEIGHBOURS = shell_section("neighbours", 10, _REFRESH + _TABLES, source=_SOURCE)
 CACHED_NEIGHBOURS = shell_section("neighbours", 10, _TABLES, source=_SOURCE)
 """The same section without any packet, for ``compare.requests: false``."""
+
+
+def with_saved_address(network: HostNetwork, reader: FactParser) -> HostNetwork:
+    """Add the result of ``saved_address_section`` to a node's network."""
+    is_saved = reader.fact("saved", partial(parse_yes_no, yes="yes", no="no"))
+    return network.model_copy(update={"is_address_saved": is_saved})
 
 
 def parse_host_network(lines: Lines) -> HostNetwork:

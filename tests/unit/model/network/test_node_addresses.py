@@ -10,11 +10,13 @@ from blackstart.errors import Found
 from blackstart.model.network.address_findings import evaluate_address_book
 from blackstart.model.network.address_rows import address_book
 from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFacts
+from blackstart.model.network.node_address_rows import node_address_book_row
 from blackstart.model.network.site_network import SiteNetwork
 from blackstart.model.results.fixes import label_of
+from blackstart.model.site.census import UndeclaredHostWorkloads, UndeclaredSiteWorkloads
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.values.observed import unknown_record
+from blackstart.model.values.observed import Observed, unknown_record
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.guest_addresses import STRANGER, entry, lease, record, reservation
@@ -66,6 +68,51 @@ def test_check_skips_a_static_node() -> None:
     site = inventory(network(leased=()))
     with pytest.raises(pytest.skip.Exception, match="static address"):
         call(OUTLIVES, {"node_or_guest": "nas", "facts": served(), "inventory": site})
+
+
+POOL = "192.0.2.201"
+AGREES = checks_in("test_addresses")["every_source_agrees"]
+DENIED = Observed[bool](source="ssh", error="no permission to read /etc/netplan/01.yaml")
+
+
+def beside_lease(is_saved: Observed[bool], nic: str = "eth0", leased=(POOL,)) -> Inventory:
+    addresses = {NAS_AT: "eth0", POOL: nic}
+    return inventory(network(addresses=addresses, leased=leased, is_address_saved=is_saved))
+
+
+@pytest.mark.parametrize("leased", [(POOL,), ()], ids=["with a lifetime", "without"])
+def test_unsaved_address_beside_another_lease_blocks_the_reboot(leased: tuple[str, ...]) -> None:
+    site = beside_lease(seen(False), leased=leased)
+    facts = served(dynamic=(), leases=() if leased else (lease(NAS_MAC, POOL),))
+    assert [kind for kind, _ in problems(facts, site)] == ["disagrees"]
+    with pytest.raises(Found, match=f"only until its next boot: DHCP has leased {POOL}") as error:
+        call(AGREES, {"node_or_guest": "nas", "facts": facts, "inventory": site})
+    assert error.value.harms == ("cold-start", "reboot:nas")
+
+
+@pytest.mark.parametrize(
+    ("site", "shown", "kinds"),
+    [
+        (beside_lease(seen(True)), ("static",), []),
+        (beside_lease(seen(False), nic="eth1"), ("unknown",), []),
+        (beside_lease(seen(False), leased=()), ("unknown",), []),
+        (beside_lease(DENIED, leased=()), ("unknown",), []),
+        (beside_lease(DENIED), (), ["unproven disagrees"]),
+    ],
+    ids=["saved", "lease on another NIC", "no lifetime", "unreadable", "unreadable beside a lease"],
+)
+def test_address_is_static_only_if_it_is_saved(site, shown, kinds) -> None:
+    facts = served(dynamic=(), leases=(lease(NAS_MAC, NAS_AT),))
+    (cell,) = node_address_book_row(site, facts, "nas").of("configured")
+    assert (cell.says, [kind for kind, _ in problems(facts, site)]) == (shown, kinds)
+
+
+def test_saved_address_reaches_other_processes_but_not_the_stored_facts() -> None:
+    host = UndeclaredHostWorkloads(network=network(is_address_saved=seen(False)).hosts["nas"])
+    census = UndeclaredSiteWorkloads(hosts={"nas": host})
+    assert UndeclaredSiteWorkloads.model_validate_json(census.model_dump_json()) == census
+    facts = SiteFacts(taken_at=0.0, undeclared_at_start=census)
+    assert "is_address_saved" not in facts.model_dump_json()
 
 
 def test_node_that_dhcp_would_give_another_address_disagrees() -> None:

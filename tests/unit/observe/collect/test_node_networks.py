@@ -9,6 +9,7 @@ from blackstart.model.snapshots.facts import HostFacts, SiteFacts, unknown_recor
 from blackstart.observe.collect.node_networks import collect_node_networks
 from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.invariants.drill_evidence import facts
+from tests.support.sites.node_addresses import inventory
 
 IP = r"""
 [ "$1 $2" != '-o addr' ] || cat <<'END'
@@ -27,10 +28,13 @@ END
 def test_nodes_that_answer_report_their_macs_and_leases(tmp_path: Path) -> None:
     tool(tmp_path, "ip", IP)
     hosts = {"nas": facts("boot").hosts["nas"], "off": unknown_record(HostFacts, "ssh", "down")}
-    networks = collect_node_networks(LocalRunner(tmp_path), SiteFacts(taken_at=0.0, hosts=hosts))
+    networks = collect_node_networks(
+        LocalRunner(tmp_path), inventory(), SiteFacts(taken_at=0.0, hosts=hosts)
+    )
     assert [*networks.hosts] == ["nas"]
     nas = networks.hosts["nas"]
     assert (nas.macs, nas.leased) == ({"eth0": "52:54:00:00:00:20"}, ("192.0.2.20",))
+    assert nas.is_address_saved.value is False
 
 
 def test_empty_macs_and_leases_are_not_stored() -> None:

@@ -34,7 +34,7 @@ from blackstart.observe.collect import (
     dhcp_servers,
     jump_hosts,
 )
-from blackstart.observe.collect.host import automounts, boot, files, paths
+from blackstart.observe.collect.host import addresses, automounts, boot, files, paths
 from blackstart.observe.collect.host.subject import HostFactTopic
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.writes import client, server
@@ -104,6 +104,8 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
         yield from needs.need_sections(named, LXC)
     elif module == "drivers.incus.host":
         yield incus_host.paths_section(["/srv/a; rm b"])
+    elif module == "host.addresses":
+        yield addresses.saved_address_section(shared_site(), "a1")
     elif module == "host.files":
         yield files.files_section(boot.SUBJECTS)
     elif module == "host.paths":
