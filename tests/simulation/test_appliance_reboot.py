@@ -18,7 +18,8 @@ from blackstart.loader.inventory import parse
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.snapshot import SimulatedGuardFacts
 from blackstart.practice.simulation.world import SimulatedSiteState
-from blackstart.reports.drill.key_points import remarks_on_test
+from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.drills.harness import Harness
@@ -171,7 +172,10 @@ def test_unfinished_command_is_a_warning_in_the_result_and_the_report(tmp_path, 
     assert f"warning the reboot command of router {text}" in output(harness)
     summary = stored_summary(harness.drills / "one")
     assert summary.compared
-    assert any(text in remark for remark in remarks_on_test(summary))
+    assert any(
+        text in remark
+        for remark in key_points_of(read_directory(harness.drills / "one"), summary).to_do
+    )
 
 
 def test_verdict_quotes_the_prompt_of_a_command_that_waits(tmp_path):

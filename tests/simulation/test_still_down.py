@@ -299,3 +299,15 @@ def test_cut_is_renewed_before_it_expires_and_not_after_its_undo(tmp_path):
     (injected,), (held,) = map(harness.journal().of, ("fault.injected", "fault.held"))
     times = [injected.at, *runner.renewed_at, held.at]
     assert all(-5 < later - earlier < EXPIRY_S / 3 for earlier, later in pairwise(times))
+
+
+def test_unmatched_exclusion_is_a_warning_in_every_view(tmp_path, monkeypatch):
+    text = "`exclude_units:` matches no running service"
+    monkeypatch.setattr(
+        "blackstart.drills.safety.guards.consent.describe_unmatched_exclusions", lambda *_: text
+    )
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
+    assert harness.run(restart_service("box", "docker")) == "pass"
+    terminal, message, to_do = views(harness)
+    assert terminal.splitlines()[0].endswith("1 warning")
+    assert all(text in view for view in (terminal, message.body, to_do))

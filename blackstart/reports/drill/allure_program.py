@@ -23,6 +23,7 @@ from textwrap import shorten
 from blackstart.errors import BlackstartError
 from blackstart.runtime.installation import REQUIREMENTS, install_command
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.redaction import mask
 
 ALLURE_VERSION = "3.18.0"
 WANTED = f"allure@{ALLURE_VERSION}"
@@ -164,7 +165,7 @@ def _explain_npm_failure(error: ReportGenerationError) -> str:
         return f"the npm registry does not answer ({code}); once you are online, run: {again}"
     if "CERT" in code or "SSL" in code:
         return f"npm does not trust the registry's certificate ({code}); set NODE_EXTRA_CA_CERTS"
-    return f"npm cannot install it: {shorten(error.output.splitlines()[0], LONGEST)}"
+    return f"npm cannot install it: {shorten(mask(error.output).splitlines()[0], LONGEST)}"
 
 
 def allure_launch_command(*, retry: bool = True) -> list[str]:

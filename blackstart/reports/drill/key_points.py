@@ -98,16 +98,19 @@ def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
         yield f"{unmeasured[0].upper()}{unmeasured[1:]}."
     yield from (f"DHCP: {line}." for line in describe_dhcp_servers(summary))
     yield from (f"Warning: {text}." for server in summary.dhcp for text in server.warnings)
-    yield from (f"Warning: {text}." for text in _command_warnings(summary))
 
 
-def _command_warnings(summary: DrillSummary) -> Iterator[str]:
-    return (item.reason for item in summary.invariants if item.name == REBOOT_COMMAND_WARNING)
+def setup_warnings(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
+    """Return the warnings about unmatched exclusions, and about how a reboot command ended."""
+    guards = (entry.data for entry in recorded.journal.of("guard.answer"))
+    approvals = (result for result in guards if not result.get("refusal"))
+    remarks = (result.get("because") for result in approvals if result["guard"] == "consent")
+    endings = (item.reason for item in summary.invariants if item.name == REBOOT_COMMAND_WARNING)
+    return [*dict.fromkeys(filter(None, remarks)), *endings]
 
 
 def warnings_of(summary: DrillSummary) -> Iterator[str]:
     """Yield each difference that may be intended, and each service that came back late."""
-    yield from _command_warnings(summary)
     for host in summary.hosts:
         yield from (f"{host.host}: {row.details}" for row in host.rows if row.result == "warning")
     for server in summary.dhcp:
@@ -225,6 +228,7 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
     if summary.open_faults:
         yield f"revert the fault: {recorded.command_line('recover')}"
     yield from (append_fix(f"still down: {item.name}", item.fix) for item in recorded.still_down)
+    yield from setup_warnings(recorded, summary)
     if summary.verdict is Verdict.PASS:
         return
     if summary.refused:

@@ -40,6 +40,7 @@ from blackstart.reports.drill.key_points import (
     describe_late_block,
     describe_still_down,
     recovery_s,
+    setup_warnings,
     warnings_of,
 )
 from blackstart.reports.drill.missing_time import explain_missing_time
@@ -142,7 +143,8 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     for down in recorded.still_down:
         yield LabelledOutputLine("down", f"{down.name} is still down", brief=True)
         yield from (LabelledOutputLine("", line, brief=True) for line in fix_lines(down.fix))
-    yield from (LabelledOutputLine("warning", text, brief=True) for text in warnings_of(summary))
+    warnings = (*setup_warnings(recorded, summary), *warnings_of(summary))
+    yield from (LabelledOutputLine("warning", text, brief=True) for text in warnings)
     yield from (
         LabelledOutputLine("dhcp", text, brief=True) for text in describe_dhcp_servers(summary)
     )

@@ -14,7 +14,12 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import RecordedDrill
-from blackstart.reports.drill.key_points import MOST, describe_still_down, explain_verdict
+from blackstart.reports.drill.key_points import (
+    MOST,
+    describe_still_down,
+    explain_verdict,
+    setup_warnings,
+)
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
 from blackstart.runtime.redaction import mask
@@ -119,6 +124,7 @@ def _describe_drill(
         yield from fix_lines(down.fix, "    ")
     if recorded.restarted_by_undo:
         yield f"  the undo restarted {recorded.restarted_by_undo}"
+    yield from (f"  warning: {text}" for text in setup_warnings(recorded, summary))
     new = [cause for cause in causes if cause not in listed]
     for cause in new[:MOST]:
         listed.add(cause)
