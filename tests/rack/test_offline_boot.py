@@ -53,7 +53,9 @@ def require_only_the_guest_was_cut_off():
 
 
 def download_at_start(restart):
-    settings = f"[Service]\nExecStartPre={DOWNLOAD}\nRestart={restart}\nRestartSec=5\n"
+    # The retries outlast the wait for a lease, so only the cut makes the download fail.
+    download = f"{DOWNLOAD} --retry 4 --retry-delay 5 --retry-all-errors"
+    settings = f"[Service]\nExecStartPre={download}\nRestart={restart}\nRestartSec=5\n"
     on("app1", f"mkdir -p {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
     on("app1", "systemctl daemon-reload")
 
@@ -91,6 +93,7 @@ def test_service_that_does_not_retry_is_restarted_through_the_node(internet, tmp
 
     assert result.exit_code == 1, result.terminal
     assert ("works-offline", "app1") in result.in_summary("fail")
+    assert "curl: (28)" in result.terminal
     assert "restarted app.service on app1" in result.terminal
     assert "still down" not in result.terminal
     on("k3s2", "curl -fsS -m 10 http://10.77.0.80/")

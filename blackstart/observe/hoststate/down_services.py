@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from blackstart.model.results.fixes import is_repair
+from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, SERVICE_PARTS, StateRegression
@@ -51,7 +51,7 @@ def has_standby(state: HostState) -> bool:
 def recovery_fix(result: RecoveryAssessment, loss: CauseWithRegressions) -> str:
     """Return the loss's own fix, unless that only inspects a service that needs a restart."""
     if is_repair(loss.problem.fix) or not needs_restart(loss, result.after):
-        return loss.problem.fix
+        return loss.problem.fix or Fix.advice("", "systemctl --failed")
     fix = restart_fix(owner_of(loss.problem), result.before, result.after)
     condition = "only if no other member of its cluster has taken over"
     return fix.as_advice(condition) if has_standby(result.before) else fix

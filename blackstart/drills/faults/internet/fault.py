@@ -109,7 +109,7 @@ class InternetCutOffFault(HostFault):
         declared = [str(machine.address) for machine in machines]
         if host.host != self.target:
             return self._survey_guest(site, host, declared)
-        spared = host.exceptions(declared)
+        spared = host.addresses_to_spare(declared)
         cut = _inspect(host, host.cut.sparing(spared)).model_copy(
             update={"uncut_containers": host.uncut_containers}
         )
@@ -134,7 +134,10 @@ class InternetCutOffFault(HostFault):
                 f"{self.target} cannot be cut off at {node.host}, because {obstacle}; give it a "
                 "login, and run test_internet_outage, which cuts it off from inside"
             )
-        spared = [*node.exceptions(declared), *(inside.exceptions(()) if inside else ())]
+        spared = [
+            *node.addresses_to_spare(declared),
+            *(inside.addresses_to_spare(()) if inside else ()),
+        ]
         spared = [*filterfalse(cut.allows, spared)]
         cut = _inspect(inside, cut.sparing(spared)) if inside else cut.sparing(spared)
         if node.login == address:

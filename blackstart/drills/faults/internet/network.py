@@ -120,7 +120,7 @@ class HostNetwork:
             if is_private and self._is_routed_into(address, devices):
                 yield str(ip_network(address))
 
-    def exceptions(self, declared: Iterable[str]) -> list[str]:
+    def addresses_to_spare(self, declared: Iterable[str]) -> list[str]:
         """Return the login's address and the declared ones, if the cut must spare them singly.
 
         An address behind a tunnel is left out, because the cut ends that tunnel.

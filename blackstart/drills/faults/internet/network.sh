@@ -35,7 +35,7 @@ true
 #: namespaces
 # Prints the host's interfaces, and then those and the routes of each other network namespace.
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
-ip -j -d link || exit
+ip -j -d link || echo '[]'
 seen=$(stat -L -c %i /proc/1/ns/net)
 inspect() {
     key=$1

@@ -128,14 +128,19 @@ class OfflineObserver(Measurement):
                 logs = read_logs(wait.reader.runner, host, result.owners, result.before)
                 result = result.with_logs(logs)
             judge.hosts[host] = result
-        if len(drill.plans) > 1 and (before := self._services.get(drill.plan.target)):
-            keys = {key for plan in drill.plans[1:] for key in plan.stopped_services}
-            try:
-                judge.bypassing = find_bypassing(
-                    drill.hosts.runner_of(before.host), self._step, before, keys
-                )
-            except DriverError as error:
-                judge.bypassing = error
+        if len(drill.plans) > 1 and isinstance(
+            judge.hosts.get(drill.plan.target), RecoveryAssessment
+        ):
+            judge.bypassing = self._find_bypassing(drill.plan.target)
+
+    def _find_bypassing(self, host: str) -> list[str] | DriverError:
+        if (before := self._services.get(host)) is None:  # a guest without systemd
+            return []
+        keys = {key for plan in self.drill.plans[1:] for key in plan.stopped_services}
+        try:
+            return find_bypassing(self.drill.hosts.runner_of(host), self._step, before, keys)
+        except DriverError as error:
+            return error
 
     def on_reverted(self) -> None:
         """Stop renewing the rules."""
