@@ -115,8 +115,9 @@ def test_failed_check_prints_its_message_without_a_traceback(
     lines = result.outlines
     said = lines[next(at for at, line in enumerate(lines) if " FAILURES " in line) + 1 : -1]
     assert [line for line in said if not line.startswith("___")] == [
-        "box would stay off after its node reboots: onboot is not set (api config); qm set 101 "
-        "--onboot 1",
+        "box would stay off after its node reboots: onboot is not set (api config); the fix "
+        "assumes that the setting is not deliberate, and the guest is no standby or spare copy; "
+        "fix: qm set 101 --onboot 1",
         "no supply guards the mains (upsc ups@nas)",
         "assert 'absent' == 'online'",
         "  ",

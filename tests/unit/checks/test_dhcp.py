@@ -76,8 +76,8 @@ def test_dhcp_checks_fail_on_silent_or_rogue_servers_and_are_unproven_without_a_
     assert result.ret == 1
     result.stdout.fnmatch_lines_random(
         [
-            "*silent (10.0.0.1) offers no address (dhcp); check that the DHCP server is running*",
-            "*also offers addresses: 10.1.0.9 (dhcp); turn off that DHCP server*",
+            "*silent (10.0.0.1) offers no address (dhcp); inspect: check that the DHCP*",
+            "*also offers addresses: 10.1.0.9 (dhcp); inspect: turn off that DHCP server*",
             "*dhcp eno3: not permitted*",
             "*no DHCP request was sent on eno4*",
         ]

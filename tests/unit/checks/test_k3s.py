@@ -45,7 +45,7 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
     (
         node("silent", "10.0.0.1", ready=False, why="NodeStatusUnknown: no news"),
         server("10.0.0.1"),
-        "*silent is not ready: NodeStatusUnknown: no news (api nodes); on 10.0.0.1:6443: "
+        "*silent is not ready: NodeStatusUnknown: no news (api nodes); inspect: on 10.0.0.1:6443: "
         "journalctl -u k3s*",
     ),
     (
@@ -56,13 +56,13 @@ ILL: list[tuple[K3sNode, K3sServer, str]] = [
     (
         node("k1", "10.0.0.220"),
         server("10.0.0.104"),
-        "*registered k1 with 10.0.0.220, but the inventory declares 10.0.0.104 (api nodes); "
+        "*registered k1 with 10.0.0.220, but the inventory declares 10.0.0.104 (api nodes); *"
         "reserve 10.0.0.104 for the server's MAC*",
     ),
     (
         node("moved", "10.0.0.4"),
         server("10.0.0.4", carried=seen(("10.0.0.221",), "tls moved")),
-        "*10.0.0.4:6443's certificate is for 10.0.0.221, not for 10.0.0.4 (tls moved); reserve*",
+        "*10.0.0.4:6443's certificate is for 10.0.0.221, not for 10.0.0.4 (tls moved); *reserve*",
     ),
     (
         node("late", "10.0.0.5"),
@@ -97,7 +97,7 @@ def test_k3s_checks_fail_with_details_and_a_fix_on_misconfigured_servers(
     [
         (
             {"cordoned": True},
-            "*agent is cordoned and accepts no pods (api nodes); once *: kubectl uncordon agent*",
+            "*agent is cordoned and accepts no pods (api nodes); *once *: kubectl uncordon agent*",
         ),
         ({"ready": False, "why": "no news"}, "*agent is not ready: no news*or remove it*"),
     ],

@@ -111,7 +111,7 @@ VIEWS = [
 ]
 
 
-@pytest.mark.extended(keep=1, per=lambda view: view)
+@pytest.mark.extended(keep=1, per=lambda view, **_: view)
 @pytest.mark.parametrize("kind", FIX_KINDS, ids=lambda kind: kind.name)
 @pytest.mark.parametrize("view", VIEWS, ids=lambda view: view.__name__)
 @pytest.mark.usefixtures("without_pictures")

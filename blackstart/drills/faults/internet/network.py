@@ -18,6 +18,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected
 from blackstart.linux.mounts import NETWORK_TYPES, unescape
 from blackstart.linux.networks import is_address
+from blackstart.linux.resolvers import LIST_SERVERS
 from blackstart.model.faults.internet_cut import ALWAYS_LOCAL, InternetCut
 from blackstart.model.faults.undo import ENGINE_RUNS
 from blackstart.pace import paced
@@ -26,7 +27,9 @@ TIMEOUT_S = paced(60.0)
 _MOUNT_TYPES = "|".join(sorted(name for name in NETWORK_TYPES if "ceph" not in name))
 """The source of a CephFS mount names no server; the guard ``redundancy`` knows Ceph's members."""
 SCRIPTS = ShellScriptFile(__file__)
-SURVEY = SCRIPTS("survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES=_MOUNT_TYPES)
+SURVEY = SCRIPTS(
+    "survey", ENGINE_RUNS=ENGINE_RUNS, NETWORK_TYPES=_MOUNT_TYPES, LIST_RESOLVERS=LIST_SERVERS
+)
 ROUTE_TO = "ip -j route get {}"
 RESOLVE = "getent ahosts {}"
 _TUNNEL_KINDS = ("wireguard", "tun", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6", "gre", "sit", "ppp")
@@ -115,7 +118,7 @@ class HostNetwork:
     def _own_resolvers(self) -> Iterator[str]:
         """Yield the resolvers that a program on the host provides behind a TUN device."""
         devices = [link["ifname"] for link in self.links if kind_of(link) == "tun"]
-        for address in self.lines["resolver"]:
+        for address in (line.partition("%")[0] for line in self.lines["resolver"]):
             is_private = is_address(address) and not ip_address(address).is_global
             if is_private and self._is_routed_into(address, devices):
                 yield str(ip_network(address))

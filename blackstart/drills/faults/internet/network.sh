@@ -12,8 +12,7 @@ echo "login ${SSH_CONNECTION%% *}"
 for interface in $(wg show interfaces 2>/dev/null); do
     wg show "$interface" endpoints | label "wireguard $interface"
 done
-sed -n 's/^nameserver[[:space:]]*\([0-9a-fA-F.:]*\).*/resolver \1/p' \
-    /etc/resolv.conf /run/systemd/resolve/resolv.conf 2>/dev/null
+{ @LIST_RESOLVERS@; } 2>/dev/null
 ss -Htunp state established | label 'connection -'
 # Any query would start a stopped Docker.
 if @ENGINE_RUNS@; then

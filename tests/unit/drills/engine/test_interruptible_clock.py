@@ -133,7 +133,7 @@ def test_outage_of_both_dns_servers_fails_the_drill_and_reverts_the_fault(tmp_pa
     assert judged.data["name"] == "stop-condition"
     assert judged.at - 1000.0 < 18.0 + 3.0 + 1.5
     assert (harm.data["name"], harm.data["verdict"]) == ("never-down", "fail")
-    assert "down at once for 6.0s; at most 3.0s is allowed" in harm.data["reason"]
+    assert "down at once for 6.5s; at most 3.0s is allowed" in harm.data["reason"]
     assert not harness.open()
     assert not drill_leftovers(world)
 

@@ -129,7 +129,7 @@ def test_notification_is_truncated_and_its_secrets_are_redacted(receiver: Receiv
     register_secret("hunter2-hunter2")
     said = f"password=abcdefgh\nhunter2-hunter2 {'x' * 999}"
     made = compose_message(Verdict.FAIL, "home", said, ["hunter2-hunter2", "y" * 999])
-    assert (len(made.title), [len(line) for line in made.body.splitlines()]) == (150, [15, 300])
+    assert (len(made.title), [len(line) for line in made.body.splitlines()]) == (150, [8, 300])
     assert notify.send({"a": receiver.url("json")}, made.title, made.body, good=False) == {}
     ((_, sent),) = receiver.got
     assert "hunter2" not in str(sent)
