@@ -53,8 +53,8 @@ def require_only_the_guest_was_cut_off():
 
 
 def download_at_start(restart):
-    # The retries outlast the wait for a lease, so only the cut makes the download fail.
-    download = f"{DOWNLOAD} --retry 4 --retry-delay 5 --retry-all-errors"
+    # The download waits for the guest's lease, so that only the cut can make it fail.
+    download = f'sh -c "until ip route | grep -q default; do sleep 1; done; exec {DOWNLOAD}"'
     settings = f"[Service]\nExecStartPre={download}\nRestart={restart}\nRestartSec=5\n"
     on("app1", f"mkdir -p {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
     on("app1", "systemctl daemon-reload")
