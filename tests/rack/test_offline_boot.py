@@ -54,7 +54,8 @@ def require_only_the_guest_was_cut_off():
 
 def download_at_start(restart):
     # The download waits for the guest's lease, so that only the cut can make it fail.
-    download = f'sh -c "until ip route | grep -q default; do sleep 1; done; exec {DOWNLOAD}"'
+    has_lease = "grep -q 00000000 /proc/net/route"
+    download = f'sh -c "until {has_lease}; do sleep 1; done; sleep 2; exec {DOWNLOAD}"'
     settings = f"[Service]\nExecStartPre={download}\nRestart={restart}\nRestartSec=5\n"
     on("app1", f"mkdir -p {DROP_IN} && echo '{settings}' >{DROP_IN}/download.conf")
     on("app1", "systemctl daemon-reload")
