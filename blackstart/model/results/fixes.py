@@ -252,7 +252,7 @@ def with_condition(fix: str) -> str:
     """Turn a repair into advice if the owner must confirm something before pasting it."""
     if not (isinstance(fix, Fix) and (condition := condition_of(fix.data.kinds))):
         return fix
-    # A fix that is joined with advice is no complete repair, but it can still be pasted.
+    # A fix that is joined with advice is not a complete repair, but it can still be pasted.
     changes_setting = fix.is_pasteable and any(map(SETTING_CONDITIONS.get, fix.data.kinds))
     return fix.as_advice(condition) if is_repair(fix) or changes_setting else fix
 

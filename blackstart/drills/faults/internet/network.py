@@ -214,7 +214,7 @@ def is_tunnel(link: Json) -> bool:
 
 
 def _is_specific(route: Json) -> bool:
-    """Return whether a route is no default route, nor one of the halves that VPNs use instead."""
+    """Return whether a route is neither a default route nor a /1, which VPNs use instead."""
     return route["dst"] != "default" and not route["dst"].endswith("/1")
 
 
