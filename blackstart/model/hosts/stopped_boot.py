@@ -34,13 +34,13 @@ _WAITS = re.compile(
 
 def find_waiting_console_line(console: str) -> str:
     """Return the last console line that says what the kernel or systemd is waiting for, if any."""
-    found = ""
+    waiting_line = ""
     for line in console.splitlines():
         if _GOES_ON.search(line):
-            found = ""
+            waiting_line = ""
         elif _WAITS.search(line):
-            found = line
-    return found
+            waiting_line = line
+    return waiting_line
 
 
 def find_boot_stop_line(console: str) -> str:
@@ -48,13 +48,13 @@ def find_boot_stop_line(console: str) -> str:
 
     A later boot, a login prompt, or a panic that ends in a reboot means that it went on.
     """
-    found = ""
+    stop_line = ""
     for line in console.splitlines():
         if _GOES_ON.search(line):
-            found = ""
-        elif not found and _STOPS.search(line):
-            found = mask_and_shorten(line, 200)
-    return found
+            stop_line = ""
+        elif not stop_line and _STOPS.search(line):
+            stop_line = mask_and_shorten(line, 200)
+    return stop_line
 
 
 def waits_for_login(console: str) -> bool:

@@ -28,7 +28,7 @@ UNLOCK_GUEST = FixKind(
 SET_GUEST_OPTION = FixKind(
     "set-guest-option",
     Proof.EXEMPT,
-    assumes="The setting is not deliberate, and the guest is no standby or spare copy.",
+    assumes="The setting is not deliberate, and the guest is not a standby or a spare.",
     undo="Set the option back to the value that the finding names, or remove it if it was not set. "
     "Autostart is off with onboot 0 in Proxmox VE, boot.autostart=false in Incus, and autostart "
     "--disable in libvirt.",

@@ -116,7 +116,7 @@ def test_failed_check_prints_its_message_without_a_traceback(
     said = lines[next(at for at, line in enumerate(lines) if " FAILURES " in line) + 1 : -1]
     assert [line for line in said if not line.startswith("___")] == [
         "box would stay off after its node reboots: onboot is not set (api config); the fix "
-        "assumes that the setting is not deliberate, and the guest is no standby or spare copy; "
+        "assumes that the setting is not deliberate, and the guest is not a standby or a spare; "
         "fix: qm set 101 --onboot 1",
         "no supply guards the mains (upsc ups@nas)",
         "assert 'absent' == 'online'",
