@@ -180,7 +180,8 @@ def _url_rules() -> Iterator[_Rule]:
     yield _Rule("@", r"https?://" + _token(r"[^\s/:@\"']+") + "@")
     # HOST:PORT/PATH@ also reads as USER:PASSWORD@, so the host or the path must be unmistakable.
     host = r"(?:(?:\d+\.){3}\d+|localhost|(?:(?<=http://)|(?<=https://))[\w-]+\.[\w.-]+)"
-    path = r"(?-i:(?:/[a-z][a-z0-9._-]*)+(?:\?|/[a-z0-9._-]*@)|/[@?])"
+    query = r"\?[\w.%\[\]-]{1,64}="
+    path = rf"(?-i:(?:/[a-z][a-z0-9._-]*)+(?:{query}|/[a-z0-9._-]*@)|/@|/{query})"
     endpoint = rf"\[[\da-f:]+\]|{host}:\d{{1,5}}[/?]|[\w.-]+:\d{{2,5}}{path}"
     user = rf"//(?!(?-i:USER:PASSWORD@)|{endpoint})[^\s/:@\"']*+:"
     # The password may contain an @, and so may the path after a port.

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
 import pytest
-from hypothesis import Phase, given, settings
+from hypothesis import Phase, assume, given, settings
 from hypothesis import strategies as st
 
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
@@ -86,6 +87,7 @@ KEPT = (
 SECRET = st.text("abcXYZ019!?+*_.@/", min_size=6, max_size=20).filter(
     lambda it: it[0] not in "@/.*" and not ("@" in it and "!" in it)  # a path, stars, a token's ID
 )
+READS_AS_PORT_AND_PATH = re.compile(r"\d{2,5}(/@|(/[a-z][a-z0-9._]*)+/[a-z0-9._]*(@|$))")
 
 
 @pytest.mark.extended
@@ -94,6 +96,8 @@ SECRET = st.text("abcXYZ019!?+*_.@/", min_size=6, max_size=20).filter(
 def test_no_shape_hides_a_secret(shape: str, secret: str) -> None:
     if "https://{}@" in shape:  # a slash ends the name there, for every program
         secret = secret.replace("/", "-").replace("@", "-")
+    if "//user:" in shape:  # docs/reference/secrets.md lists this limit
+        assume(not READS_AS_PORT_AND_PATH.match(secret))
     line = shape.format(secret)
     assert secret not in mask(line)
     assert secret not in "".join(redact_config_lines([line]))

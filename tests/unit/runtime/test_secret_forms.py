@@ -124,6 +124,8 @@ def test_ports_paths_and_groups_are_kept(convert, text):
         "http://me:<1234>@nas/",
         "http://me:<8080/Tulips>@nas/",
         "http://me:<8080/tulips>@nas/",
+        "ftp://me:<80/?00>@nas",
+        "ftp://me:<80/tulips?19>@nas",
         "postgres://jo.doe:<12/ab/Cd+e>@db/shop",
         "http://me:<p@ss/word>@nas/",
         "http://me:<p@ss>@192.0.2.5:8080/users/me@example.org",
