@@ -21,6 +21,9 @@ MAP = ROOT / ".tox" / "reach"
 RECORD = "BLACKSTART_TESTS_RECORD"
 """The variable that names the map file to which this process and its children append."""
 SOURCES = ("blackstart", "checks", "scenarios", "tests")
+GOLDEN_JOURNALS = "tests/simulation/test_cases.py"
+DRILL_CODE = ("blackstart/drills", "blackstart/model/faults")
+"""The golden journals test this code, but select their faults by name instead of by an import."""
 STARTUP = f"""\
 import runpy
 runpy.run_path({__file__!r})["record"]()
@@ -90,6 +93,8 @@ def reaching(paths: Iterable[Path], root: Path = ROOT, recorded: Path = MAP) -> 
     near: set[Path] = set()
     far: set[Path] = set()
     for path in (it for given in paths for it in _files(given)):
+        if any(path.is_relative_to(root / directory) for directory in DRILL_CODE):
+            near.add(root / GOLDEN_JOURNALS)
         # Search its users breadth first, up to the first tests or the first file in the map.
         ring, passed = {path}, set()
         while ring:

@@ -47,6 +47,20 @@ def test_selecting_tests_for_a_source_file_uses_imports_and_recorded_runs(
     assert [it.stem for it in tests] == expected
 
 
+@pytest.mark.parametrize(
+    ("path", "expected"),
+    [("blackstart/drills/faults/new.py", [reach.GOLDEN_JOURNALS]), ("blackstart/new.py", [])],
+)
+def test_a_fault_selects_the_golden_journals(path, expected, tmp_path):
+    (tmp_path / path).parent.mkdir(parents=True)
+    (tmp_path / path).touch()
+
+    tests = reach.reaching([tmp_path / path], tmp_path, tmp_path / "map")
+
+    assert tests == [tmp_path / name for name in expected]
+    assert (reach.ROOT / reach.GOLDEN_JOURNALS).is_file()
+
+
 @pytest.mark.extended
 def test_source_files_used_by_a_test_process_are_recorded_even_when_it_is_killed(
     tmp_path: Path,
