@@ -1,4 +1,4 @@
-"""The upgrades of ``test_upgrades.py`` one by one, and SIGKILL at every step.
+"""Twelve harmful upgrades fail, similar harmless ones pass, and SIGKILL leaves nothing behind.
 
 One hypervisor of the rack is enough, without a virtual machine; only its image must be built.
 """
@@ -12,16 +12,14 @@ import pytest
 from blackstart.pace import paced_seconds
 from tests.support.machines.running_site import NODE, running_site
 from tests.support.rack.fingerprints import difference
-from tests.support.rack.upgrade_cases import Side
+from tests.support.rack.upgrade_cases import CASES, Side
 from tests.support.rack.upgrade_rounds import INSTALLED, ON_A_NODE, ROUNDS
 from tests.support.rack.upgrade_runner import STEPS, Bench, bench
 
+EXIT_CODES = {"good": 0, "bad": 1}
 GUEST_OF = {name: guest for guest, names in INSTALLED.items() for name in names}
 
-
-@pytest.fixture(scope="session", autouse=True)
-def rack_is_up() -> None:
-    """Not for these tests."""
+pytestmark = pytest.mark.topology(None)
 
 
 @pytest.fixture(scope="module")
@@ -37,6 +35,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bench]:
         yield made
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("side", ["bad", "good"])
 @pytest.mark.parametrize("name", GUEST_OF)
 def test_upgrade_rehearsal_fails_a_broken_package_and_passes_a_working_one(
@@ -45,6 +44,7 @@ def test_upgrade_rehearsal_fails_a_broken_package_and_passes_a_working_one(
     site.rehearse({GUEST_OF[name]: [name]}, side)
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", ROUNDS)
 def test_upgrade_test_of_several_guests_passes_harmless_upgrades_and_fails_breaking_ones(
     site: Bench, name: str
@@ -53,6 +53,7 @@ def test_upgrade_test_of_several_guests_passes_harmless_upgrades_and_fails_break
     site.rehearse(due, side)
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("step", STEPS)
 def test_upgrade_rehearsal_killed_at_any_step_leaves_nothing_behind(site: Bench, step: str) -> None:
     site.kill({GUEST_OF["script"]: ["script"]}, step)
@@ -89,11 +90,19 @@ def node(site: Bench) -> Bench:
 def test_verify_before_upgrade_fails_a_broken_kernel_upgrade_and_passes_a_working_one(
     node: Bench, name: str, side: Side
 ) -> None:
-    node.foresee(NODE.name, [name], side)
+    assert node.foresee(NODE.name, [name], side) == EXIT_CODES[side]
 
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 def test_verify_after_upgrade_compares_a_node_with_its_earlier_state(
     node: Bench, side: Side
 ) -> None:
-    node.compare(NODE.name, side)
+    assert node.compare(NODE.name, side) == (0, EXIT_CODES[side])
+
+
+def test_upgrade_cases_cover_twelve_harmful_and_twelve_harmless_upgrades() -> None:
+    for side in ("bad", "good"):
+        rounds = (due for which, due in ROUNDS.values() if which == side)
+        rehearsed = [name for due in rounds for names in due.values() for name in names]
+        assert sorted([*rehearsed, *ON_A_NODE]) == sorted(CASES)
+    assert len(CASES) == 12
