@@ -1,4 +1,4 @@
-"""Tests that need the rack: real machines that really lose their power (root or sudo)."""
+"""Start the rack for each file of tests, and select the cases of sweeps. Needs root."""
 
 from __future__ import annotations
 
@@ -7,90 +7,131 @@ from pathlib import Path
 
 import pytest
 
+from blackstart import __version__
 from blackstart.connect.wiring import connect
 from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
 from blackstart.practice.rack import enter
+from blackstart.practice.rack.topology import MAIN, QUICK
+from tests.support.rack import sweeps
 from tests.support.rack.command import COLD_S, rack, status
 from tests.support.rack.drills import INVENTORY
 from tests.support.rack.network_namespace import rack_network
 
 HERE = Path(__file__).parent
 RESET_S = 120.0
-LIMIT_S = 2 * COLD_S
-"""Seconds a test may take: the first one brings the rack up, with the build of its image."""
+TIMEOUT_S = 2 * COLD_S
+"""The default timeout of a test. The first one may have to build the rack's image."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Options of what is many and takes long: it is dealt out, and goes on where it was."""
-    group = parser.getgroup("kill sweep", "the harness dies at every step (test_kill_sweep.py)")
+    group = parser.getgroup("sweeps", "sweeps on the rack")
+    group.addoption("--sample-sweeps", action="store_true", help="run a sample of each sweep")
     group.addoption(
-        "--shard", metavar="N/M", default="1/1", help="the Nth of M parts of all points, or drifts"
+        "--sweep-seed", default=__version__, help="selects the sample (default: the version)"
     )
-    group.addoption("--again", action="store_true", help="also what was good before")
+    group.addoption(
+        "--shard",
+        metavar="N/M",
+        default="1/1",
+        help="run the Nth of M parts of the kill points and the incidents",
+    )
+    group.addoption("--again", action="store_true", help="repeat those that have passed before")
     group.addoption(
         "--kill-sweep",
         metavar="DIR",
         default="reports/kill-sweep",
-        help="where results lie, one file a point (default: %(default)s)",
+        help="the directory for the result of each kill point (default: %(default)s)",
     )
-    group = parser.getgroup("incidents", "past outages are replayed (test_incidents.py)")
     group.addoption(
         "--incidents",
         metavar="DIR",
         default="reports/incidents",
-        help="where records lie, one file a drift (default: %(default)s)",
+        help="the directory for the result of each incident (default: %(default)s)",
     )
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Make the markers known."""
-    config.addinivalue_line("markers", "rack: needs the rack (several minutes, root or sudo)")
-    config.addinivalue_line("markers", "incident: a past outage, replayed (within an hour, all)")
+    for marker in (
+        "rack: needs root and the rack's image",
+        "incident: replays a past outage",
+        "topology(name): the rack that a file needs, or None for no running rack (default: pve)",
+        "sweep(size): --sample-sweeps runs this many cases of the marked test or file",
+    ):
+        config.addinivalue_line("markers", marker)
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Everything in this directory needs the rack, and time."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Mark the tests in this directory, and reduce each sweep to its sample."""
     for item in items:
         if HERE in item.path.parents:
             item.add_marker(pytest.mark.rack)
             if item.get_closest_marker("timeout") is None:
-                item.add_marker(pytest.mark.timeout(LIMIT_S))
+                item.add_marker(pytest.mark.timeout(TIMEOUT_S))
+    if config.getoption("sample_sweeps", default=False):
+        omitted = sweeps.omitted_cases(items, config.getoption("sweep_seed"))
+        config.hook.pytest_deselected(items=omitted)
+        items[:] = [item for item in items if item not in omitted]
 
 
-@pytest.fixture(scope="session", autouse=True)
-def rack_is_up() -> Iterator[None]:
-    """The rack is up; one that was brought up here goes down again."""
-    was_up = status()["up"]
-    rack("up", timeout=COLD_S)
-    yield
-    if not was_up:
+def running_topology() -> str | None:
+    state = status()
+    return state["topology"] if state["up"] else None
+
+
+def switch_to(topology: str | None) -> None:
+    """Start the rack with this topology in place of any other, or stop it for ``None``."""
+    if running_topology() not in (None, topology):
         rack("down")
+    if topology is not None:
+        rack("up", "--topology", topology, timeout=COLD_S)
 
 
-@pytest.fixture(scope="module")
-def up() -> None:
-    """The rack is up, whoever had it before."""
-    rack("up", timeout=COLD_S)
+@pytest.fixture(scope="session")
+def restore_rack() -> Iterator[None]:
+    """Restore the rack that ran before the tests, if any."""
+    previous = running_topology()
+    switch_to(previous)  # This fails for the rack of another clone, which must keep running.
+    yield
+    switch_to(previous)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def up(restore_rack: None, request: pytest.FixtureRequest) -> None:
+    """Start the rack that the file's ``topology`` marker names."""
+    marker = request.node.get_closest_marker("topology")
+    topology = marker.args[0] if marker else MAIN
+    if topology == QUICK.name:
+        switch_to(None)  # A container always starts with new disks.
+    switch_to(topology)
+    if topology is None:
+        rack("build", timeout=COLD_S)
 
 
 @pytest.fixture(scope="module")
 def pristine_again(up: None) -> Iterator[None]:
-    """The rack is as new afterwards; name it first, so that nothing is connected any more."""
+    """Reset the rack after the file. Request this first, so that connections close before it."""
+    yield
+    rack("reset", timeout=RESET_S)
+
+
+@pytest.fixture
+def reset_afterwards(up: None) -> Iterator[None]:
+    """Reset the rack after the test."""
     yield
     rack("reset", timeout=RESET_S)
 
 
 @pytest.fixture(scope="module")
 def inside(up: None) -> Iterator[None]:
-    """This process is in the rack's network."""
+    """Move this process into the rack's network."""
     with rack_network():
         yield
 
 
 @pytest.fixture(scope="module")
 def secrets(up: None) -> Path:
-    """The rack's secrets."""
+    """Return the directory of the rack's secrets."""
     home = enter.rack_home()
     assert home is not None
     return home / "secrets"
@@ -98,6 +139,6 @@ def secrets(up: None) -> Path:
 
 @pytest.fixture(scope="module")
 def site(inside: None, secrets: Path) -> Iterator[SiteDrivers]:
-    """The rack as the drivers see it, from within its network."""
+    """Return the drivers for the rack."""
     with connect(load(INVENTORY), rack_secrets=secrets) as connected:
         yield connected

@@ -170,6 +170,7 @@ def heard(network: socket.socket) -> set[str]:
     return found
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", DRIFTS)
 def test_real_cold_start_has_the_outcome_that_the_rehearsal_predicted(
     room: DrillRoom, network: socket.socket, name: str

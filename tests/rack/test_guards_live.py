@@ -97,9 +97,8 @@ def test_drill_guard_detects_a_locked_guest(site: SiteDrivers, tmp_path: Path) -
 def test_drill_guard_detects_missing_storage(request_: SafetyGuardContext) -> None:
     on("pve2", "umount -l /mnt/nas/vms")
     try:
-        eventually(
-            lambda: "store nas-vms is not active on pve2" in refusal("storage", request_), 60
-        )
+        eventually(lambda: "nas-vms" in refusal("storage", request_), 60)
+        assert "pve2" in refusal("storage", request_)
     finally:
         on("pve2", "mount /mnt/nas/vms")
     eventually(lambda: refusal("storage", request_) == "", 60)

@@ -64,6 +64,7 @@ def replay(replays: IncidentReplaySession) -> Iterator[IncidentReplayRunner]:
         yield replay
 
 
+@pytest.mark.sweep(1)
 def test_replayed_incident_is_predicted_by_checks_fails_its_drill_and_passes_once_fixed(
     case: IncidentReplayCase,
     replays: IncidentReplaySession,

@@ -81,6 +81,7 @@ def well(room: Room) -> None:
         eventually(ready, within=READY_S)
 
 
+@pytest.mark.sweep(2)
 @pytest.mark.timeout(POINT_S)
 def test_killed_drill_leaves_no_fault_on_the_rack(
     drill: str, step: str, room: Room, well: None, request: pytest.FixtureRequest

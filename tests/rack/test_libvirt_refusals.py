@@ -13,9 +13,9 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.model.hypervisors.libvirt_guests import LXC
-from tests.rack.verify_commands import RESET_S, VERIFY_S, Decided, typed
+from tests.rack.verify_commands import VERIFY_S, Decided, typed
 from tests.support.paths import ROOT
-from tests.support.rack.command import COLD_S, on, rack, slowness, status
+from tests.support.rack.command import on, slowness
 from tests.support.rack.drills import DrillRoom
 
 INVENTORY = ROOT / "inventory" / "rack-libvirt.yaml"
@@ -27,6 +27,8 @@ DOMAIN = """\
 <initarg>trap exit TERM; /bin/sleep 9d &amp; wait</initarg></os>
 <devices>{device}<console type='pty'/></devices></domain>"""
 WITHOUT_A_DISK = "sed -i '2i case $1 in x-*) cat >/dev/null; exit ;; esac' /etc/libvirt/hooks/lxc"
+
+pytestmark = [pytest.mark.topology("libvirt"), pytest.mark.usefixtures("pristine_again")]
 
 
 @dataclass(frozen=True)
@@ -101,24 +103,6 @@ def script() -> Iterator[str]:
     for name, drift in DRIFTS.items():
         added = f"echo {shlex.quote(drift.added)} | v attach-device {name} /dev/stdin --config"
         yield added if drift.added else drift.after
-
-
-@pytest.fixture(scope="module", autouse=True)
-def rack_is_up() -> Iterator[None]:
-    """The libvirt topology, in place of the one that ran; that one runs again afterwards."""
-    found = status()
-    was = found["topology"] if found["up"] else None
-    if was not in (None, "libvirt"):
-        rack("up", "--topology", was, timeout=COLD_S)  # refuses the rack of another clone
-        rack("down")
-    rack("up", "--topology", "libvirt", timeout=COLD_S)
-    yield
-    if was == "libvirt":
-        rack("reset", timeout=RESET_S)
-        return
-    rack("down")
-    if was is not None:
-        rack("up", "--topology", was, timeout=COLD_S)
 
 
 @pytest.fixture(scope="module")

@@ -136,10 +136,7 @@ WELL: Mapping[str, Mapping[str, str]] = {
     },
 }
 
-
-@pytest.fixture(scope="session", autouse=True)
-def rack_is_up() -> None:
-    """Not for these tests."""
+pytestmark = pytest.mark.topology(None)
 
 
 @pytest.fixture(scope="module")
@@ -186,6 +183,7 @@ def told(
     return found
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", WORTHLESS)
 def test_rehearsal_fails_each_broken_backup_with_the_expected_reason(
     host: Machine, inventory: Inventory, name: str
@@ -200,6 +198,7 @@ def test_rehearsal_fails_each_broken_backup_with_the_expected_reason(
     assert not missed
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", WELL)
 def test_rehearsal_passes_every_healthy_backup(
     host: Machine, inventory: Inventory, name: str

@@ -1,7 +1,7 @@
 """What a person's terminal, a full disk and a colleague do to a running drill.
 
-Each time a NAS is cut off when it happens: it must be put back and proven, and the next drill (that
-of the next test) be admitted. ``pytest tests/rack/test_ordinary_life.py -s`` prints the seconds.
+A service is stopped each time: it must run again, and the next test's drill must be admitted.
+``pytest tests/rack/test_ordinary_life.py -s`` prints the times.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import os
 import pty
 import select
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -27,19 +28,27 @@ from blackstart.cli.recover import halt, resume
 from blackstart.drills.safety.journal import journals, read
 from blackstart.practice.rack.record import ProcessIdentity
 from tests.support.common.unprivileged_user import as_stranger, shared
-from tests.support.paths import ROOT
+from tests.support.rack import quick_site
 from tests.support.rack.command import eventually, on
-from tests.support.rack.drills import INVENTORY
 from tests.support.rack.kill_sweep import HARNESS_S, Room, traces, unrecovered
+from tests.support.rack.quick_site import GUEST
 
-DRILL = "scenarios/test_nas_outage.py::test_nas_is_cut_off[nas1]"
+SCENARIO = """\
+import pytest
+from blackstart import default_invariants, stop_service
+
+@pytest.mark.drill(fault="service-stop", budget="4m", duration="45s")
+def test_app_stops(drill, target_host):
+    with drill.fault(stop_service(target_host, "app.service")):
+        drill.recovers(*default_invariants(drill.inventory))
+"""
 CTRL_C, CTRL_S, CTRL_Q = b"\x03", b"\x13", b"\x11"
-STOPPED_S = 120.0
-SOON_S = 90.0
-"""On a slow computer; the drill by itself would keep the fault active for longer."""
+PAUSED_S = 70.0
+SOON_S = 35.0
+"""Shorter than the fault's duration, after which the drill would revert it anyway."""
 CHANGED = "fault.active"
 __all__ = ["shared"]
-pytestmark = pytest.mark.timeout(2 * HARNESS_S)
+pytestmark = pytest.mark.topology("quick")
 
 
 class Terminal:
@@ -51,13 +60,14 @@ class Terminal:
         self.opened.append(self)
         self.room, self.name = room, name
         self.drills = room.drills(name)
-        words = [sys.executable, "-m", "blackstart", "drill", "--inventory", str(INVENTORY)]
-        line = shlex.join([*words, DRILL, "--drills", str(self.drills)])
+        words = [sys.executable, "-m", "blackstart", "drill", "test_app.py"]
+        site = ["--inventory", str(room.inventory_file), "--drills", str(self.drills)]
+        line = shlex.join([*words, *site])
         self._ours, theirs = pty.openpty()
         self.process = subprocess.Popen(
             # Whoever runs this test may ignore SIGHUP (nohup); a terminal window does not.
             ["env", "--default-signal", "setsid", "--ctty", "sh", "-c", f"{line}{behind}"],
-            cwd=ROOT,
+            cwd=room.directory,
             stdin=theirs,
             stdout=theirs,
             stderr=theirs,
@@ -141,8 +151,12 @@ def _nobody_waits() -> Iterator[None]:
 
 
 @pytest.fixture(scope="module")
-def room(tmp_path_factory: pytest.TempPathFactory) -> Room:
-    return Room(tmp_path_factory.mktemp("life"))
+def room(up: None, tmp_path_factory: pytest.TempPathFactory) -> Room:
+    quick_site.install_app()
+    directory = tmp_path_factory.mktemp("life")
+    (directory / "test_app.py").write_text(SCENARIO)
+    changes = quick_site.APP | quick_site.guest_consents("service-stop")
+    return Room(directory, quick_site.write_inventory(directory, changes))
 
 
 def test_fault_is_reverted_when_the_terminal_window_is_closed(room: Room) -> None:
@@ -163,9 +177,9 @@ def test_fault_is_reverted_while_terminal_output_is_paused(room: Room) -> None:
     terminal = Terminal(room, "ctrl-s")
     terminal.type(CTRL_S)
     began = time.monotonic()
-    took_s = terminal.healed(within_s=STOPPED_S)
+    took_s = terminal.healed(within_s=PAUSED_S)
     print(f"\nctrl-s: put back after {took_s:.0f} s, the terminal still stopped")
-    time.sleep(max(STOPPED_S - (time.monotonic() - began), 0.0))
+    time.sleep(max(PAUSED_S - (time.monotonic() - began), 0.0))
     terminal.type(CTRL_Q)
     terminal.roll_back()
 
@@ -204,15 +218,17 @@ def test_fault_is_reverted_when_the_local_disk_is_full(room: Room, small_disk: P
 def test_fault_is_reverted_when_the_disk_of_the_target_is_full(room: Room) -> None:
     terminal = Terminal(room, "target-full")
     try:
-        on("nas1", "dd if=/dev/zero of=/var/film bs=1M; df /var | tail -1", timeout=300)
+        on(GUEST, "dd if=/dev/zero of=/var/film bs=1M; df /var | tail -1", timeout=300)
         terminal.roll_back()
     finally:
-        on("nas1", "rm -f /var/film")
+        on(GUEST, "rm -f /var/film")
 
 
 def test_fault_is_reverted_when_another_user_halts_the_drill(room: Room, shared: Path) -> None:
+    inventory = shutil.copy(room.inventory_file, shared)
+
     def say(command: Callable[..., None]) -> str:
-        return CliRunner().invoke(command, ["--inventory", str(INVENTORY)]).output  # type: ignore[arg-type]
+        return CliRunner().invoke(command, ["--inventory", inventory]).output  # type: ignore[arg-type]
 
     terminal = Terminal(room, "halt")
     try:

@@ -145,6 +145,7 @@ def played(site, history, lost):
     return [line.removeprefix("inspect: ") for line in lines if line.startswith("inspect: ")]
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", FLAWS)
 def test_power_forecast_predicts_which_hosts_stay_off_and_its_fix_works(flawed, name):
     flaw = FLAWS[name]
@@ -166,7 +167,11 @@ SMALL_BATTERY = Flaw(
 )
 
 
-def test_hosts_fail_to_power_on_only_if_the_outage_length_is_in_the_predicted_unsafe_range(flawed):
+@pytest.mark.sweep(1)
+@pytest.mark.parametrize("moment", ["early", "before", "start", "middle", "end", "after"])
+def test_hosts_fail_to_power_on_only_if_the_outage_length_is_in_the_predicted_unsafe_range(
+    flawed, moment
+):
     with flawed(SMALL_BATTERY) as site:
         hosts = site.host_power()
     policies = dict.fromkeys(ALL, Observed(source="as the rack starts", value="AlwaysOn"))
@@ -178,13 +183,13 @@ def test_hosts_fail_to_power_on_only_if_the_outage_length_is_in_the_predicted_un
     print(dead)
     first, last = dead.start.at_s + dead.start.margin_s, dead.end.at_s - dead.end.margin_s
     before = dead.start.at_s - dead.start.margin_s
-    inside = [first + 3, (first + last) / 2, last - 5]
-    outside = [before / 2, before - 3, dead.end.at_s + dead.end.margin_s + 5 * slowness()]
-    for moments, lost in ((inside, set(dead.lost)), (outside, set())):
-        for moment in moments:
-            with flawed(SMALL_BATTERY) as site:
-                history = (mains_failure_event(), mains_return_event(after_s=round(moment)))
-                played(replace(site, host_power=lambda: hosts), history, lost)
+    after = dead.end.at_s + dead.end.margin_s + 5 * slowness()
+    unsafe = {"start": first + 3, "middle": (first + last) / 2, "end": last - 5}
+    outage_s = ({"early": before / 2, "before": before - 3, "after": after} | unsafe)[moment]
+    with flawed(SMALL_BATTERY) as site:
+        history = (mains_failure_event(), mains_return_event(after_s=round(outage_s)))
+        lost = set(dead.lost) if moment in unsafe else set()
+        played(replace(site, host_power=lambda: hosts), history, lost)
 
 
 @pytest.fixture

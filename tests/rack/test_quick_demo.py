@@ -1,4 +1,4 @@
-"""The quick demo leaves this computer as it was, however it ends. Run as root, with no rack up."""
+"""The quick demo leaves this computer as it was, however it ends."""
 
 import os
 import signal
@@ -17,12 +17,7 @@ from tests.support.rack.command import COLD_S, rack
 
 BLACKSTART = [sys.executable, "-m", "blackstart"]
 
-
-@pytest.fixture(scope="module", autouse=True)
-def rack_is_up():
-    """Replace the fixture that starts the rack of virtual machines."""
-    if record.read() is not None or os.geteuid() != 0:
-        pytest.skip("needs root, and no running rack")
+pytestmark = pytest.mark.topology(None)
 
 
 def read_computer():

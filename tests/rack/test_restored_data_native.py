@@ -23,10 +23,7 @@ ExecStart=python3 -c "{OPEN.format("%N")}; db.execute('create table if not exist
 WantedBy=multi-user.target
 """
 
-
-@pytest.fixture(scope="session", autouse=True)
-def rack_is_up() -> None:
-    """Do not start the rack for these tests."""
+pytestmark = pytest.mark.topology(None)
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,7 @@ SAVED_LIMIT_S = 20
 
 
 @pytest.fixture(autouse=True)
-def up() -> None:
+def restart_rack() -> None:
     rack("up", timeout=COLD_S)
 
 

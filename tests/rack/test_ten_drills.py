@@ -32,16 +32,18 @@ from blackstart.reports.drill.allure_program import (
 )
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
-from tests.support.rack.command import on, rack, slowness
-from tests.support.rack.drills import BOUND_S, INVENTORY
+from tests.support.rack import quick_site
+from tests.support.rack.command import on, slowness
+from tests.support.rack.drills import BOUND_S
+from tests.support.rack.quick_site import GUEST
 from tests.support.servers.notification_receiver import Receiver
 
 HOME = "/var/lib/site"
 KINDS = ("service", "timer")
-WORDS = "-k 'guest_stop and app1'"
-DRILL = "test_guest_stop[app1]"
-LATER_S = 120
-"""Much longer than the usual spread of a recovery on emulated processors."""
+DRILL = f"test_guest_stop[{GUEST}]"
+WORDS = f"-k '{DRILL}'"
+LATER_S = 30
+"""Much longer than the usual spread of a recovery."""
 SLOW = ", slower than usual"
 SLOWER = f"""
 set -eu
@@ -55,6 +57,8 @@ for process in $(cat "$group/cgroup.procs"); do
     case $(tr '\\0' ' ' <"/proc/$process/cmdline") in *"-m pytest"*) kill -9 "$process" ;; esac
 done
 """
+
+pytestmark = pytest.mark.topology("quick")
 
 
 def environment() -> str:
@@ -128,13 +132,15 @@ class Post:
 
 @pytest.fixture(scope="module")
 def allure() -> Path:
-    """Where it is installed: first of all, because the rack's network leads nowhere."""
+    """Install Allure before this process enters the rack's network, which has no internet."""
     return ensure_allure_installed(find_node(), cache_directory()).parents[2]
 
 
 @pytest.fixture
 def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[Post]:
-    rack("reset", timeout=120.0)
+    quick_site.install_app()
+    changes = quick_site.APP | quick_site.guest_consents("guest-stop", "service-restart")
+    inventory = quick_site.write_inventory(tmp_path, changes | {"services/app/budget": "2m"})
     disk = tmp_path / "disk"
     home = disk / HOME.lstrip("/")
     home.mkdir(parents=True)
@@ -143,8 +149,10 @@ def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[
         threading.Thread(target=receiver.serve_forever, daemon=True).start()
         (home / "service").write_text(receiver.url("json"))
         (home / "service").chmod(0o600)
-        site = patient(re.sub(r"^rack: .*\n", "", INVENTORY.read_text(), flags=re.MULTILINE))
-        site = site.replace("site: rack\n", f"site: lab\nnotify: {{to: [file:{HOME}/service]}}\n")
+        site = patient(re.sub(r"^rack: .*\n", "", inventory.read_text(), flags=re.MULTILINE))
+        site = site.replace(
+            "site: rack-quick\n", f"site: lab\nnotify: {{to: [file:{HOME}/service]}}\n"
+        )
         (home / "site.yaml").write_text(re.sub(r"\brack:(?=\w)", f"file:{HOME}/secrets/", site))
         pace = disk / "units/blackstart-.service.d/pace.conf"
         pace.parent.mkdir(parents=True)
@@ -153,14 +161,13 @@ def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[
         with machine(disk, sys.base_prefix, sys.prefix, str(ROOT), network=HANDLE) as host:
             yield Post(host, receiver, home)
         receiver.shutdown()
-    rack("reset", timeout=120.0)
 
 
 @pytest.mark.timeout(12 * BOUND_S)
 def test_history_notifications_and_evidence_match_the_outcomes_of_ten_drills(post: Post) -> None:
     for _ in range(3):
         post.watched(WORDS)
-    post.watched("-k 'service_restart and docker1'")
+    post.watched("-k test_docker_restart")
     assert post.receiver.got == [], "who watches is not told"
     for number, name in enumerate(("first", "second"), start=1):
         post.schedule(name)
@@ -172,7 +179,7 @@ def test_history_notifications_and_evidence_match_the_outcomes_of_ten_drills(pos
     post.host.boot()
     assert len(post.told(3)) == 3
 
-    on("app1", SLOWER)
+    on(GUEST, SLOWER)
     for number, name in enumerate(("late", "later"), start=4):
         post.schedule(name)
         assert len(post.told(number)) == number
@@ -198,7 +205,7 @@ def test_history_notifications_and_evidence_match_the_outcomes_of_ten_drills(pos
         "so no drill was run",
         usual + SLOW,
         usual + SLOW,
-        f"UNPROVEN lab: {DRILL}: NOT REVERTED: guest-stop on app1",
+        f"UNPROVEN lab: {DRILL}: NOT REVERTED: guest-stop on {GUEST}",
     ]
     code, said = post.run("history --inventory site.yaml --json told.json --page page.html")
     assert code == 1

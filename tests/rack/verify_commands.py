@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from tests.support.paths import ROOT
-from tests.support.rack.command import COLD_S, eventually, rack
+from tests.support.rack.command import eventually, rack
 from tests.support.rack.drills import COLOURING
 
 VERIFY_S = 180.0
@@ -28,9 +28,8 @@ Key = tuple[str, str]
 
 
 @pytest.fixture(scope="module", autouse=True)
-def as_new() -> Iterator[None]:
+def as_new(up: None) -> Iterator[None]:
     """The rack is as new before and afterwards, and no backup of last night is made up for."""
-    rack("up", timeout=COLD_S)
     rack("reset", timeout=RESET_S)
     for node in ("pve1", "pve2"):
         eventually(partial(_idle, node), BACKUPS_S)

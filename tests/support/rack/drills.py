@@ -27,6 +27,7 @@ LABELLED = re.compile(
     r"(?P<verdict>fail|unproven) +(?P<name>[a-z-]+) \[(?P<target>\S+)\]: (?P<why>.*)"
 )
 COLOURING = {"FORCE_COLOR", "PY_COLORS", "CLICOLOR_FORCE"}
+COMPARISONS = {"nothing-else-changed", "came-back"}
 
 Named = tuple[str, str]
 """An invariant and its target."""
@@ -40,6 +41,23 @@ class Told:
     terminal: str
     summary: dict[str, Any]
     allure: dict[str, Any]
+
+    def judgement(self, name: str, target: str) -> dict[str, Any]:
+        """Return the entry of ``summary.json`` for an invariant and its target."""
+        judgements = self.summary["invariants"]
+        return next(item for item in judgements if (item["name"], item["target"]) == (name, target))
+
+    def assert_failures(self, first: Named, *others: Named) -> None:
+        """Assert that exactly these invariants failed, and that every view reports the first.
+
+        The two comparisons of the whole site are ignored, because they notice most failures too.
+        """
+        assert self.exit_code == 1
+        assert (self.summary["verdict"], self.allure["status"]) == ("fail", "failed")
+        failed = {key for key in self.in_summary("fail") if key[0] not in COMPARISONS}
+        assert failed == {first, *others}
+        assert first in self.in_terminal("fail")
+        assert first in self.in_allure("failed")
 
     def in_terminal(self, verdict: str) -> dict[Named, str]:
         """Reasons by invariant and target, as the terminal's last lines give them."""

@@ -12,6 +12,7 @@ import time
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -96,11 +97,16 @@ class Room:
     """Where one sweep keeps its drills' journals and its results."""
 
     directory: Path
-    inventory: Inventory = field(default_factory=lambda: load(INVENTORY))
+    inventory_file: Path = INVENTORY
     code: str = field(default_factory=lambda: digest(ROOT / "blackstart", ROOT / "scenarios"))
 
     def __post_init__(self) -> None:
         self.directory.mkdir(parents=True, exist_ok=True)
+
+    @cached_property
+    def inventory(self) -> Inventory:
+        """The site on which the drills run."""
+        return load(self.inventory_file)
 
     def result(self, point: str) -> Path:
         """Where a point's result lies."""
@@ -128,7 +134,8 @@ class Room:
     def harness(self, test: str, point: str, step: str | None) -> subprocess.Popen[str]:
         """Start a drill as a person does, in a session of its own; it dies at ``step``."""
         drill = ["pytest", f"scenarios/{test}"] if ".py" in test else ["blackstart", *test.split()]
-        words = [sys.executable, "-m", *drill, "--inventory", str(INVENTORY), "--arm", "rack"]
+        site = ["--inventory", str(self.inventory_file), "--arm", self.inventory.site]
+        words = [sys.executable, "-m", *drill, *site]
         options = ["--drills", str(self.drills(point))]
         environment = dict(os.environ)
         if step is not None:
@@ -155,7 +162,7 @@ class Room:
 
     def recover(self, point: str) -> subprocess.CompletedProcess[str]:
         """``blackstart recover``, as a person calls it."""
-        words = ["recover", "--inventory", str(INVENTORY)]
+        words = ["recover", "--inventory", str(self.inventory_file)]
         return subprocess.run(
             [sys.executable, "-m", "blackstart", *words, "--drills", str(self.drills(point))],
             cwd=ROOT,
