@@ -28,7 +28,7 @@ from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootGraphInputs, HostNameResolution
 from blackstart.predict.graph.outlook import analyse_boot_graph
 
-SIZES = (100, 1_000, 10_000)
+SIZES = (100, 1_000) if results.SHORT else (100, 1_000, 10_000)
 ON_EACH = 30
 
 

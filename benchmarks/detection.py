@@ -30,7 +30,7 @@ from blackstart.model.outages.samples import ProbeSample, longest_silence_s, out
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.observe.probes.tcp import TcpProbe
 
-OUTAGES = 50
+OUTAGES = 5 if results.SHORT else 50
 RATE_HZ = 10.0
 PERIOD_S = 1 / RATE_HZ
 GOAL_MS = 200.0

@@ -27,7 +27,8 @@ from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import HostState
 from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 
-SIZES, ROUNDS, REPLICAS = (50, 500), 9, 2
+SIZES, REPLICAS = (50, 500), 2
+ROUNDS = 1 if results.SHORT else 9
 KINDS = "nodes,pods,services,deployments,statefulsets,daemonsets,ingresses"
 
 
@@ -84,7 +85,7 @@ def add_applications(plane: ControlPlane, numbers: range) -> None:
 def read_and_compare(plane: ControlPlane, pods: int) -> int:
     """Read the cluster as a baseline does, compare it with itself, and return the requests."""
     with closing(CountingApi(api.Kubeconfig(str(plane.directory / "admin.yaml")), 60)) as client:
-        report = main._KubernetesClusterReader(client, api.DISTRIBUTIONS[0], is_server=True).read(
+        report = main.KubernetesClusterReader(client, api.DISTRIBUTIONS[0], is_server=True).read(
             with_risks=True
         )
     state = HostState(**describe_node(report, HostState(), None).parts)

@@ -33,7 +33,8 @@ from tests.support.servers.monitor_servers import (
     until,
 )
 
-SIZES, ROUNDS = (50, 500), 3
+SIZES = (50, 500)
+ROUNDS = 1 if results.SHORT else 3
 
 
 def timed(action: Callable[[], object]) -> float:

@@ -31,7 +31,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 
 GOAL_S = 3.0
-ROUNDS = 5
+ROUNDS = 1 if results.SHORT else 5
 BOUND_S = 600
 BY_HAND = f"""\
 from urllib.request import urlopen

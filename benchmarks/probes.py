@@ -33,11 +33,11 @@ from blackstart.drivers.time import SystemClock
 from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.runner import ProbeRunner
 
-SIZES = (100, 500, 1000, 2000)
+SIZES = (100,) if results.SHORT else (100, 500, 1000, 2000)
 RATE_HZ = 10.0
 PERIOD_S = 1 / RATE_HZ
 TIMEOUT_S = 1.0
-ROUNDS = 3
+ROUNDS = 1 if results.SHORT else 3
 SECONDS = 2.0
 WARM_S = 0.5
 """Left out of the lateness: all targets begin at once."""

@@ -25,7 +25,7 @@ import results
 ROOT = Path(__file__).parents[1]
 RUNTIME = Path("/run/blackstart-rack")
 LIMIT_S = 1800
-WARM_ROUNDS = 3
+WARM_ROUNDS = 1 if results.SHORT else 3
 
 
 def rack(checkout: Path, *words: str) -> subprocess.CompletedProcess[str]:

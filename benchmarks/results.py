@@ -18,6 +18,8 @@ import page
 LOOP = "sum(i * i for i in range(10**6))"
 SECONDS = ", s"
 """Ends the name of a figure that follows the speed of the computer."""
+SHORT = bool(os.environ.get("BLACKSTART_SHORT_BENCHMARK"))
+"""Whether this run only shows that the benchmark works: it measures less, and stores nothing."""
 
 
 def machine() -> dict[str, Any]:
@@ -64,6 +66,10 @@ def keep(name: str, result: Mapping[str, Any], figures: Mapping[str, Sequence[fl
     day = datetime.now(UTC).date().isoformat()
     kept = {"day": day, "machine": on, "checkout": revision(), **result}
     kept["figures"] = {what: spread(rounds) for what, rounds in figures.items()}
+    if SHORT:
+        stored = {name: json.loads(json.dumps(kept))}
+        print(*page.render(page.COMMANDS | page.COMPONENTS, stored), sep="\n")
+        return
     if file.exists():
         before = json.loads(file.read_text())
         faster = on["loop_ms"] / before["machine"].get("loop_ms", on["loop_ms"])

@@ -19,7 +19,7 @@ from typing import Any
 import profiles
 import results
 
-ROUNDS = 15
+ROUNDS = 2 if results.SHORT else 15
 ROOT = Path(__file__).parents[1]
 BLACKSTART, PYTEST = ("-m", "blackstart"), ("-m", "pytest")
 VERSION = (*PYTEST, "--version")

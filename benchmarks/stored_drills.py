@@ -30,7 +30,7 @@ from blackstart.drills.safety import journal
 from blackstart.drills.safety.chain import DrillHashChainLink
 from blackstart.reports.drill.summary import write_summary
 
-COUNTS = (50, 500)
+COUNTS = (5, 10) if results.SHORT else (50, 500)
 GOAL = 1.5
 SCENARIOS = 5
 DAY_S = 86400

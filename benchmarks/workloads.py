@@ -26,7 +26,8 @@ from blackstart.drills.workloads.judge import (
 from blackstart.model.outages.samples import ProbeSample, ProbeSeries
 from tests import programs
 
-ROUNDS, WRITES, LOST, INTERVAL_S = 3, 100_000, 3000, 0.01
+ROUNDS = 1 if results.SHORT else 3
+WRITES, LOST, INTERVAL_S = 100_000, 3000, 0.01
 
 
 def measure_drills() -> dict[str, list[float]]:
