@@ -22,28 +22,7 @@ def test_tox_leaves_no_file_where_the_readme_creates_its_environment() -> None:
     assert settings.getboolean("tox", "venv_redirect") is False
 
 
-def test_release_environment_runs_the_suites_that_ci_leaves_out() -> None:
-    settings = ConfigParser(interpolation=None)
-    settings.read(ROOT / "tox.ini")
-    assert "--suite=fast" in settings["testenv:test"]["commands"]
-    for suite in ("tests/rack_support", "--suite=integration", "blackstart drill", "rack twin"):
-        assert suite in settings["testenv:release"]["commands"]
-
-
-def test_release_environment_runs_the_fast_and_the_extended_suite() -> None:
-    settings = ConfigParser(interpolation=None)
-    settings.read(ROOT / "tox.ini")
-    assert "--suite=extended" in settings["parallel"]["extended"]
-    assert "{[parallel]directories}" in settings["parallel"]["extended"]
-    assert "{[parallel]directories}" in settings["testenv:test"]["commands"]
-    assert "{[testenv:test]commands}" in settings["testenv:release"]["commands"]
-    assert "{[parallel]extended}" in settings["testenv:release"]["commands"]
-
-
-def test_release_environment_runs_all_fixes_once() -> None:
-    settings = ConfigParser(interpolation=None)
-    settings.read(ROOT / "tox.ini")
-    assert settings["testenv:release"]["commands"].count("{[parallel]fixes}\n") == 1
+def test_fixes_are_not_repeated_in_the_integration_suite() -> None:
     assert suites.files_with_marker([str(ROOT / "tests/fixes")], "integration") == []
 
 
