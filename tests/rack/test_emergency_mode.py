@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
-
 import pytest
 
-from tests.support.rack.command import on, rack, reachable, slowness
-from tests.support.rack.drills import BOUND_S, DrillRoom
+from tests.support.rack.command import on, reachable, slowness
+from tests.support.rack.drills import DrillRoom
 
-RESET_S = 120.0
 MINUTES = 10
 """In which a drill ends that would wait for a boot for ever, on a rack of usual speed."""
 STOPS_WITHOUT_NAS = r"""
@@ -23,22 +19,15 @@ systemctl daemon-reload
 """
 """An owner who wants no guest to start without its store."""
 
-
-@pytest.fixture
-def room(tmp_path: Path) -> Iterator[DrillRoom]:
-    """A place to drill; the rack is as new before and afterwards."""
-    rack("reset", timeout=RESET_S)
-    yield DrillRoom(tmp_path)
-    rack("reset", timeout=RESET_S)
+pytestmark = pytest.mark.topology("demo")
 
 
-@pytest.mark.timeout(2 * BOUND_S)
 def test_drill_quotes_the_emergency_mode_console_line_and_recovers_the_machine(
-    room: DrillRoom,
+    demo_room: DrillRoom,
 ) -> None:
     on("pve1", STOPS_WITHOUT_NAS)
     before = on("pve1", "ls /etc/systemd/system /var/lib/blackstart 2>/dev/null; true")
-    told = room.run("test_nas_is_away_while_a_client_boots", "nas1", file="test_nas_outage.py")
+    told = demo_room.run("test_nas_is_away_while_a_client_boots", "nas1", file="test_nas_outage.py")
     assert told.exit_code == 1
     reason = told.in_terminal("fail")["boot", "pve1"]
     assert "pve1 is stuck during boot; its console shows: 'You are in emergency mode" in reason
@@ -47,5 +36,5 @@ def test_drill_quotes_the_emergency_mode_console_line_and_recovers_the_machine(
     assert reachable("pve1")
     assert on("pve1", "ls /etc/systemd/system /var/lib/blackstart 2>/dev/null; true") == before
     assert on("nas1", "nft list tables") == ""
-    (console,) = room.drills.glob("*/console-pve1.log")
+    (console,) = demo_room.drills.glob("*/console-pve1.log")
     assert "You are in emergency mode" in console.read_text()

@@ -1,7 +1,7 @@
 """Each invariant fails for a misconfiguration that only a reboot exposes.
 
 The misconfigurations are in guests, which are containers in every topology, so the hypervisor can
-be one too. ``test_reboot_drills.py`` combines them on a machine that boots a kernel.
+be one too. ``test_reboot_red.py`` combines them on a machine that boots a kernel.
 """
 
 from __future__ import annotations

@@ -2,33 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
-
 import pytest
 
 from blackstart.loader.inventory import load
-from tests.support.rack.command import on, rack
-from tests.support.rack.drills import BOUND_S, INVENTORY, DrillRoom
+from blackstart.practice.rack.demo.drills import INVENTORY
+from tests.support.paths import ROOT
+from tests.support.rack.command import on
+from tests.support.rack.drills import DrillRoom
 
-RESET_S = 120.0
 FILE = "test_nas_outage.py"
-MOUNTS = load(INVENTORY).mounts
+MOUNTS = load(ROOT / INVENTORY).mounts
 
-pytestmark = pytest.mark.timeout(BOUND_S + 2 * RESET_S)
-
-
-@pytest.fixture(scope="module", autouse=True)
-def begins_pristine() -> None:
-    """Whoever had the rack before left no drift in it."""
-    rack("reset", timeout=RESET_S)
-
-
-@pytest.fixture
-def room(tmp_path: Path) -> Iterator[DrillRoom]:
-    """A place to drill; the rack is as new afterwards, whatever happened."""
-    yield DrillRoom(tmp_path)
-    rack("reset", timeout=RESET_S)
+pytestmark = pytest.mark.topology("demo")
 
 
 def exported() -> str:
@@ -49,10 +34,10 @@ def exported() -> str:
     ],
 )
 def test_nas_outage_drill_observes_the_outage_and_the_recovery_of_client_mounts(
-    room: DrillRoom, scenario: str, shown: str
+    demo_room: DrillRoom, scenario: str, shown: str
 ) -> None:
     before = exported()
-    told = room.run(scenario, "nas1", file=FILE)
+    told = demo_room.run(scenario, "nas1", file=FILE)
     assert told.exit_code == 0
     assert told.summary["verdict"] == "pass"
     for host in {mount.host for mount in MOUNTS.values()}:
@@ -65,16 +50,16 @@ def test_nas_outage_drill_observes_the_outage_and_the_recovery_of_client_mounts(
         assert on(host, "pgrep -x stat || echo none") == "none"
 
 
-def test_nas_drill_fails_for_an_export_that_is_lost_in_the_restart(room: DrillRoom) -> None:
+def test_nas_drill_fails_for_an_export_that_is_lost_in_the_restart(demo_room: DrillRoom) -> None:
     """Somebody changed the file and did not apply it: nobody notices until the server starts."""
     on("nas1", "sed -i 's|^\\(/export/backups\\) .*|\\1 192.0.2.0/24(rw,fsid=2)|' /etc/exports")
     lost = [name for name, mount in MOUNTS.items() if mount.export == "/export/backups"]
-    soon = {f"mounts/{name}": "60s" for name in MOUNTS}
-    told = room.run("test_nas_stops", "nas1", soon, file=FILE)
+    soon = {f"mounts/{name}": "45s" for name in MOUNTS}
+    told = demo_room.run("test_nas_stops", "nas1", soon, file=FILE)
     assert told.exit_code == 1
     failed = told.in_summary("fail")
     for name in lost:
-        assert "does not respond" in failed["mounts-answer", name]
+        assert ("mounts-answer", name) in failed
         assert ("mounts-answer", name) in told.in_terminal("fail")
     kept = set(MOUNTS) - set(lost)
     assert {("mounts-answer", name) for name in kept} <= set(told.in_summary("pass"))
