@@ -13,10 +13,11 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.loader.inventory import load
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import MAIN, QUICK
-from tests.support.rack import demo_site, sweeps
+from tests.support.rack import sweeps
 from tests.support.rack.command import COLD_S, rack, status
 from tests.support.rack.drills import INVENTORY, DrillRoom
 from tests.support.rack.network_namespace import rack_network
+from tests.support.rack.small_sites import demo_inventory
 
 HERE = Path(__file__).parent
 RESET_S = 120.0
@@ -125,7 +126,7 @@ def reset_afterwards(up: None) -> Iterator[None]:
 @pytest.fixture
 def demo_room(reset_afterwards: None, tmp_path: Path) -> DrillRoom:
     """Return a runner of drills on the ``demo`` topology."""
-    return DrillRoom(tmp_path, demo_site.write_inventory(tmp_path))
+    return DrillRoom(tmp_path, demo_inventory(tmp_path))
 
 
 @pytest.fixture(scope="module")

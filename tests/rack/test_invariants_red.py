@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.rack import drifts, quick_site
+from tests.support.rack import drifts
 from tests.support.rack.command import on, rack
+from tests.support.rack.docker_guest import GUEST, NODE, app_entry, install_app
 from tests.support.rack.drills import DrillRoom
-from tests.support.rack.quick_site import GUEST, NODE
+from tests.support.rack.small_sites import QUICK_BUDGET, quick_inventory
 
 DOCKER = drifts.find_guest(GUEST)
 WEB_SERVICE, WEB_CONTAINER = ("services-answer", "web"), ("containers-run", "web")
@@ -36,7 +37,7 @@ def reboot(tmp_path):
     rack("reset", timeout=120)
 
     def run_drill(changes=None):
-        room = DrillRoom(tmp_path, quick_site.write_inventory(tmp_path, changes))
+        room = DrillRoom(tmp_path, quick_inventory(tmp_path, changes))
         return room.run("test_node_reboot", NODE)
 
     return run_drill
@@ -47,8 +48,8 @@ def test_reboot_drill_fails_for_a_guest_with_onboot_off(reboot):
 
     result = reboot()
 
-    result.assert_failures(("guests-boot", GUEST), WEB_SERVICE, WEB_CONTAINER)
-    assert "onboot" in result.judgement("guests-boot", GUEST)["fix"]
+    result.assert_failures(("guests-boot", GUEST), WEB_SERVICE)
+    assert "onboot" in result.judgement("guests-boot", GUEST)["reason"]
 
 
 def test_drill_fails_when_a_removed_dhcp_reservation_changes_a_guest_address(reboot):
@@ -56,7 +57,8 @@ def test_drill_fails_when_a_removed_dhcp_reservation_changes_a_guest_address(reb
 
     result = reboot()
 
-    result.assert_failures(("addresses-stable", GUEST), ("guests-boot", GUEST), WEB_SERVICE)
+    related = ("reservations-kept", "maas"), ("guests-boot", GUEST), WEB_SERVICE
+    result.assert_failures(("addresses-stable", GUEST), *related)
     reason = result.judgement("addresses-stable", GUEST)["reason"]
     assert "10.77.0.2" in reason, "the new address, from the pool"
     assert str(DOCKER.address) in reason
@@ -92,9 +94,9 @@ def test_drill_fails_when_a_volume_is_wiped_at_boot(reboot):
 
 
 def test_drill_fails_for_a_service_that_is_not_enabled(reboot):
-    quick_site.install_app()
+    install_app()
     on(GUEST, "systemctl disable app.service")
 
-    result = reboot(quick_site.APP)
+    result = reboot(app_entry(QUICK_BUDGET))
 
     result.assert_failures(("services-answer", "app"))

@@ -7,13 +7,13 @@ import sys
 
 import pytest
 
-from tests.support.rack import quick_site
 from tests.support.rack.command import on
+from tests.support.rack.docker_guest import APP_URL, GUEST, NODE, app_entry, consents, install_app
 from tests.support.rack.drills import DrillRoom
 from tests.support.rack.network_namespace import HANDLE
-from tests.support.rack.quick_site import APP_URL, GUEST, NODE
+from tests.support.rack.small_sites import demo_inventory
 
-pytestmark = pytest.mark.topology("quick")
+pytestmark = [pytest.mark.topology("demo"), pytest.mark.usefixtures("pristine_again")]
 
 NEIGHBOUR = "maas"
 PUBLIC = "203.0.113.80"
@@ -25,7 +25,7 @@ DROP_IN = "/etc/systemd/system/app.service.d"
 @pytest.fixture(scope="module")
 def internet(up, tmp_path_factory):
     """Serve a public address on the rack's gateway, and watch it from a guest on the same node."""
-    quick_site.install_app()
+    install_app()
     # This process stays outside, so that the drill enters the rack and scales its timeouts.
     enter = ["nsenter", f"--net={HANDLE}"]
     subprocess.run([*enter, "ip", "address", "add", PUBLIC, "dev", "lo"], check=True)
@@ -43,8 +43,8 @@ def internet(up, tmp_path_factory):
 
 
 def boot_offline(directory, changes=None):
-    consents = quick_site.guest_consents("internet-cut-off", "guest-reboot")
-    inventory = quick_site.write_inventory(directory, quick_site.APP | consents | (changes or {}))
+    permitted = consents("internet-cut-off", "guest-reboot")
+    inventory = demo_inventory(directory, app_entry("60s") | permitted | (changes or {}))
     scenario = "test_guest_boots_without_internet"
     return DrillRoom(directory, inventory).run(scenario, GUEST, file="test_offline.py")
 

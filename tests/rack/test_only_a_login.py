@@ -12,10 +12,10 @@ from ruamel.yaml import YAML
 from blackstart.loader.inventory import load
 from blackstart.practice.rack.topology import QUICK
 from tests.rack.verify_commands import VERIFY_S, Decided, typed
-from tests.support.rack import quick_site
 from tests.support.rack.command import eventually, on, rack, slowness
+from tests.support.rack.docker_guest import NODE
 from tests.support.rack.drills import DrillRoom
-from tests.support.rack.quick_site import NODE
+from tests.support.rack.small_sites import quick_inventory
 
 DISKS, LOST = "/srv/local/vz/images/110", "/srv/local/lost"
 ABOUT_GUESTS = ("proxmox", "guests", "dns", "dhcp", "maas", "compose", "services")
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.topology("quick")
 @pytest.fixture(scope="module")
 def inventory(tmp_path_factory):
     """The rack's inventory without an API, a token or guests."""
-    file = quick_site.write_inventory(tmp_path_factory.mktemp("home"))
+    file = quick_inventory(tmp_path_factory.mktemp("home"))
     yaml = YAML()
     document = yaml.load(file)
     for key in ABOUT_GUESTS:

@@ -28,10 +28,10 @@ from blackstart.cli.recover import halt, resume
 from blackstart.drills.safety.journal import journals, read
 from blackstart.practice.rack.record import ProcessIdentity
 from tests.support.common.unprivileged_user import as_stranger, shared
-from tests.support.rack import quick_site
 from tests.support.rack.command import eventually, on
+from tests.support.rack.docker_guest import GUEST, app_entry, consents, install_app
 from tests.support.rack.kill_sweep import HARNESS_S, Room, traces, unrecovered
-from tests.support.rack.quick_site import GUEST
+from tests.support.rack.small_sites import QUICK_BUDGET, quick_inventory
 
 SCENARIO = """\
 import pytest
@@ -152,11 +152,11 @@ def _nobody_waits() -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def room(up: None, tmp_path_factory: pytest.TempPathFactory) -> Room:
-    quick_site.install_app()
+    install_app()
     directory = tmp_path_factory.mktemp("life")
     (directory / "test_app.py").write_text(SCENARIO)
-    changes = quick_site.APP | quick_site.guest_consents("service-stop")
-    return Room(directory, quick_site.write_inventory(directory, changes))
+    changes = app_entry(QUICK_BUDGET) | consents("service-stop")
+    return Room(directory, quick_inventory(directory, changes))
 
 
 def test_fault_is_reverted_when_the_terminal_window_is_closed(room: Room) -> None:

@@ -11,10 +11,10 @@ import pytest
 from blackstart.predict.forecast.model import SpeedupSuggestion
 from blackstart.reports.drill.summary import DrillSummary
 from tests.rack.verify_commands import RESET_S, VERIFY_S, typed
-from tests.support.rack import quick_site
 from tests.support.rack.command import on, rack, slowness
+from tests.support.rack.docker_guest import NODE
 from tests.support.rack.drills import DrillRoom
-from tests.support.rack.quick_site import NODE
+from tests.support.rack.small_sites import quick_inventory
 
 LEAST_GAIN_S = 20.0
 """More than two reboots of the rack usually differ by."""
@@ -31,9 +31,7 @@ pytestmark = pytest.mark.topology("quick")
 def room(tmp_path: Path) -> DrillRoom:
     """Reset the rack, and give it budgets in which the slowed boot completes."""
     rack("reset", timeout=RESET_S)
-    budgets = {f"{path}/budget": "5m" for path in quick_site.BUDGETED}
-    changes = budgets | {f"nodes/{NODE}/boot_budget": "5m"}
-    return DrillRoom(tmp_path, quick_site.write_inventory(tmp_path, changes))
+    return DrillRoom(tmp_path, quick_inventory(tmp_path, budget="5m"))
 
 
 def reboot(room: DrillRoom) -> DrillSummary:

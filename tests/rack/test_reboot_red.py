@@ -28,6 +28,7 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
         ("names-resolve", "maas"),
         ("containers-run", "web"),
         *(("addresses-stable", guest.name) for guest in PVE.guests),
+        ("reservations-kept", "maas"),
         ("services-answer", "k3s1-api"),
         ("services-answer", "web"),
         ("nodes-ready", "k3s"),

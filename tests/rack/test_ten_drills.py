@@ -32,10 +32,10 @@ from blackstart.reports.drill.allure_program import (
 )
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
-from tests.support.rack import quick_site
 from tests.support.rack.command import on, slowness
+from tests.support.rack.docker_guest import GUEST, app_entry, consents, install_app
 from tests.support.rack.drills import BOUND_S
-from tests.support.rack.quick_site import GUEST
+from tests.support.rack.small_sites import quick_inventory
 from tests.support.servers.notification_receiver import Receiver
 
 HOME = "/var/lib/site"
@@ -138,9 +138,9 @@ def allure() -> Path:
 
 @pytest.fixture
 def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[Post]:
-    quick_site.install_app()
-    changes = quick_site.APP | quick_site.guest_consents("guest-stop", "service-restart")
-    inventory = quick_site.write_inventory(tmp_path, changes | {"services/app/budget": "2m"})
+    install_app()
+    changes = app_entry("2m") | consents("guest-stop", "service-restart")
+    inventory = quick_inventory(tmp_path, changes)
     disk = tmp_path / "disk"
     home = disk / HOME.lstrip("/")
     home.mkdir(parents=True)
