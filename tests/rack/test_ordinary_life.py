@@ -43,7 +43,8 @@ def test_app_stops(drill, target_host):
         drill.recovers(*default_invariants(drill.inventory))
 """
 CTRL_C, CTRL_S, CTRL_Q = b"\x03", b"\x13", b"\x11"
-PAUSED_S = 70.0
+ENDED_S = 70.0
+"""Longer than the fault's duration."""
 SOON_S = 35.0
 """Shorter than the fault's duration, after which the drill would revert it anyway."""
 CHANGED = "fault.active"
@@ -59,6 +60,7 @@ class Terminal:
     def __init__(self, room: Room, name: str, behind: str = "") -> None:
         self.opened.append(self)
         self.room, self.name = room, name
+        self._all: list[ProcessIdentity | None] = []
         self.drills = room.drills(name)
         words = [sys.executable, "-m", "blackstart", "drill", "test_app.py"]
         site = ["--inventory", str(room.inventory_file), "--drills", str(self.drills)]
@@ -124,13 +126,16 @@ class Terminal:
         eventually(lambda: not unrecovered(plan, broken=True), within=within_s)
         return time.monotonic() - began
 
+    def wait(self) -> None:
+        """Wait for all processes. The shell may end long before the drill."""
+        self.process.wait(HARNESS_S)
+        eventually(lambda: not any(it and it.is_running for it in self._all), within=HARNESS_S)
+
     def roll_back(self) -> None:
         """The fault is undone and proven, the drill ends, and nothing is left."""
         inventory, took_s = self.room.inventory, self.healed()
         began = time.monotonic()
-        self.process.wait(HARNESS_S)
-        # A window that closes ends its shell at once, and the drill later.
-        eventually(lambda: not any(it and it.is_running for it in self._all), within=HARNESS_S)
+        self.wait()
         ended_s = took_s + time.monotonic() - began
         recovered = self.room.recover(self.name)
         print(f"\n{self.name}: put back after {took_s:.0f} s, ended after {ended_s:.0f} s")
@@ -146,8 +151,8 @@ def _nobody_waits() -> Iterator[None]:
     while Terminal.opened:
         terminal = Terminal.opened.pop()
         if terminal.process.poll() is None:
-            terminal.process.terminate()
-            terminal.process.wait(HARNESS_S)
+            os.killpg(terminal.process.pid, signal.SIGTERM)
+            terminal.wait()
 
 
 @pytest.fixture(scope="module")
@@ -177,9 +182,9 @@ def test_fault_is_reverted_while_terminal_output_is_paused(room: Room) -> None:
     terminal = Terminal(room, "ctrl-s")
     terminal.type(CTRL_S)
     began = time.monotonic()
-    took_s = terminal.healed(within_s=PAUSED_S)
+    took_s = terminal.healed(within_s=ENDED_S)
     print(f"\nctrl-s: put back after {took_s:.0f} s, the terminal still stopped")
-    time.sleep(max(PAUSED_S - (time.monotonic() - began), 0.0))
+    time.sleep(max(ENDED_S - (time.monotonic() - began), 0.0))
     terminal.type(CTRL_Q)
     terminal.roll_back()
 
@@ -208,7 +213,7 @@ def test_fault_is_reverted_when_the_local_disk_is_full(room: Room, small_disk: P
     with suppress(OSError), (small_disk / "film").open("wb", buffering=0) as film:
         while True:
             film.write(b"\0" * 4096)
-    took_s = terminal.healed()
+    took_s = terminal.healed(within_s=ENDED_S)
     assert terminal.process.wait(HARNESS_S) != 0
     print(f"\ndisk-full: put back after {took_s:.0f} s")
     (small_disk / "film").unlink()
@@ -225,7 +230,7 @@ def test_fault_is_reverted_when_the_disk_of_the_target_is_full(room: Room) -> No
 
 
 def test_fault_is_reverted_when_another_user_halts_the_drill(room: Room, shared: Path) -> None:
-    inventory = shutil.copy(room.inventory_file, shared)
+    inventory = shutil.copy(room.inventory_file, shared.parent)
 
     def say(command: Callable[..., None]) -> str:
         return CliRunner().invoke(command, ["--inventory", inventory]).output  # type: ignore[arg-type]

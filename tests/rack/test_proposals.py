@@ -19,8 +19,8 @@ from tests.support.rack.small_sites import quick_inventory
 LEAST_GAIN_S = 20.0
 """More than two reboots of the rack usually differ by."""
 SLOW_SETTINGS = {
-    "start-delay": "qm set 102 --startup order=1,up=60",
-    "start-order": "qm set 110 --startup order=1,up=60 && qm set 102 --startup order=2",
+    "start-delay": "qm set 102 --startup order=1,up=40",
+    "start-order": "qm set 110 --startup order=1,up=40 && qm set 102 --startup order=2",
 }
 """For each kind of suggestion, the command that slows down the node's boot."""
 
@@ -40,10 +40,14 @@ def reboot(room: DrillRoom) -> DrillSummary:
     return summary
 
 
-def back_s(summary: DrillSummary, subject: str) -> float:
-    """Seconds from the fault until the subject was back for good."""
-    back = [it.recovered_at for it in summary.probes if it.subject == subject and it.recovered_at]
-    assert back, f"{subject} was not seen to go down"
+def back_s(summary: DrillSummary, proposal: SpeedupSuggestion) -> float:
+    """Return the seconds from the fault until the last subject that a suggestion helps was back.
+
+    A single subject would not do: the slow DHCP probe can miss a container's whole reboot.
+    """
+    probes = (probe for probe in summary.probes if probe.subject in proposal.helps)
+    back = [probe.recovered_at for probe in probes if probe.recovered_at]
+    assert back, f"none of {list(proposal.helps)} was seen to go down"
     assert summary.marks.injected_at is not None
     return max(back) - summary.marks.injected_at
 
@@ -61,6 +65,7 @@ def proposed(room: DrillRoom, kind: str) -> tuple[SpeedupSuggestion, list[tuple[
     return SpeedupSuggestion.model_validate(found[0]), printed
 
 
+@pytest.mark.sweep(1)
 @pytest.mark.parametrize("kind", SLOW_SETTINGS)
 def test_applying_a_suggested_speedup_shortens_the_reboot(room: DrillRoom, kind: str) -> None:
     on(NODE, SLOW_SETTINGS[kind])
@@ -69,7 +74,7 @@ def test_applying_a_suggested_speedup_shortens_the_reboot(room: DrillRoom, kind:
     assert (proposal.host, proposal.command) in printed
     on(proposal.host, proposal.command)
     after = reboot(room)
-    was_s, is_s = back_s(before, proposal.subject), back_s(after, proposal.subject)
+    was_s, is_s = back_s(before, proposal), back_s(after, proposal)
     print(
         f"{kind}: {proposal.subject} was back after {was_s:.0f} s, and now after {is_s:.0f} s;"
         f" {proposal.gain_s:.0f} s less were promised. {after.verdict}; {after.score}"
