@@ -32,7 +32,7 @@ from blackstart.reports.drill.allure_program import (
 )
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
-from tests.support.rack.command import on, slowness
+from tests.support.rack.command import eventually, on, slowness
 from tests.support.rack.docker_guest import GUEST, app_entry, consents, install_app
 from tests.support.rack.drills import BOUND_S
 from tests.support.rack.small_sites import quick_inventory
@@ -96,29 +96,30 @@ class Post:
         assert code == 0, said
 
     def schedule(self, name: str) -> None:
-        """A timer for one time, within a minute."""
-        soon = datetime.now(UTC) + timedelta(seconds=20)
+        """A timer for one time, a few seconds from now."""
+        soon = datetime.now(UTC) + timedelta(seconds=10 * slowness())
         when = f"{soon:%Y-%m-%d %H:%M:%S} UTC"
         code, said = self.run(f"schedule add {name} --inventory site.yaml --on '{when}' -- {WORDS}")
         assert code == 0, said
 
     def hours_pass(self, name: str) -> None:
-        """While the machine is off: the time of a schedule, and when its timer last ran."""
+        """Make a schedule two hours old and due an hour ago, while the machine is off."""
         units = (self.host.disk / "units" / f"blackstart-{name}.{kind}" for kind in KINDS)
         when = datetime.now(UTC) - timedelta(hours=1)
+        installed_at = (when - timedelta(hours=1)).timestamp()
         for unit in units:
             text = re.sub(
                 r"\d{4}-\d\d-\d\d [\d:]{8} UTC", f"{when:%Y-%m-%d %X} UTC", unit.read_text()
             )
             unit.write_text(text)
+            os.utime(unit, (installed_at, installed_at))
+        (self.home / f"reports/schedules/{name}.json").unlink()
         stamp = self.host.disk / f"var/lib/systemd/timers/stamp-blackstart-{name}.timer"
-        os.utime(stamp, ((when - timedelta(hours=1)).timestamp(),) * 2)
+        os.utime(stamp, (installed_at, installed_at))
 
     def told(self, number: int) -> list[str]:
         """The titles of the first messages, once there are so many."""
-        until = time.monotonic() + BOUND_S
-        while len(self.receiver.got) < number and time.monotonic() < until:
-            time.sleep(1)
+        eventually(lambda: len(self.receiver.got) >= number, within=240)
         return [sent["title"] for _, sent in self.receiver.got]
 
     def newest(self) -> str:
@@ -157,6 +158,8 @@ def post(allure: Path, inside: None, secrets: Path, tmp_path: Path) -> Iterator[
         pace = disk / "units/blackstart-.service.d/pace.conf"
         pace.parent.mkdir(parents=True)
         pace.write_text(f"[Service]\nEnvironment={environment()}\n")
+        (disk / "units/blackstart-.timer.d").mkdir()
+        (disk / "units/blackstart-.timer.d/prompt.conf").write_text("[Timer]\nAccuracySec=1s\n")
         shutil.copytree(allure, disk / "var/cache/blackstart" / allure.name, symlinks=True)
         with machine(disk, sys.base_prefix, sys.prefix, str(ROOT), network=HANDLE) as host:
             yield Post(host, receiver, home)

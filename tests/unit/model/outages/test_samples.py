@@ -50,10 +50,12 @@ def truths(draw: st.DrawFn) -> tuple[list[tuple[float, float]], list[ProbeSample
     """Down intervals, and what a prober sees that repeats its question for a second.
 
     A question asked while the target is down succeeds when the target is back at one of
-    its repetitions, as the kernel's SYN is; its answer then comes that much later.
+    its repetitions, as the kernel's SYN is; its answer then comes that much later. The target
+    stays up for longer than that second: overlapping samples cannot tell closer outages apart.
     """
     edges = sorted(draw(st.lists(st.integers(1, 400), max_size=6, unique=True)))
     downs = [(a / 10, b / 10) for a, b in zip(edges[::2], edges[1::2], strict=False)]
+    assume(all(later[0] - earlier[1] > 1.0 for earlier, later in pairwise(downs)))
     asked = sorted(draw(st.lists(st.integers(0, 420), min_size=1, max_size=80, unique=True)))
 
     def is_down(at: float) -> bool:
