@@ -54,6 +54,13 @@ def test_appliance_may_be_the_target(tmp_path, role):
     assert not refusing_guards(request_with(tmp_path, {"router": ROUTER | role}, "router"))
 
 
+def test_approval_names_only_an_affected_node_without_a_login(tmp_path):
+    assert (
+        "router" in answer("no-login", request_with(tmp_path, {"router": ROUTER}, "router")).because
+    )
+    assert not answer("no-login", request_with(tmp_path, {"router": ROUTER})).because
+
+
 @pytest.mark.parametrize(("role", "reason"), [("nas", "storage"), ("hypervisor", "guests")])
 def test_target_with_a_role_that_cannot_be_judged_is_refused(tmp_path, role, reason):
     request = request_with(tmp_path, {"router": ROUTER | {"role": role}}, "router")

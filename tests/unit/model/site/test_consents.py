@@ -72,3 +72,19 @@ def test_host_could_consent_only_if_it_has_what_the_fault_needs(name, fault, exp
     share = NfsMount(host="box", server="nas", path="/mnt", export="/a")
     update = {"nodes": small_site().nodes | {"nas": nas}, "mounts": {"m": share}}
     assert could_consent(small_site().model_copy(update=update), name, fault) is expected
+
+
+@pytest.mark.parametrize(
+    ("fault", "reboot_command", "expected"),
+    [
+        ("reboot", None, False),
+        ("reboot", {"run": "reboot-router"}, True),
+        ("cpu-load", None, False),
+    ],
+)
+def test_node_without_a_login_could_consent_only_to_its_reboot_command(
+    fault, reboot_command, expected
+):
+    router = Node(address="10.0.0.1", ssh="none", reboot_command=reboot_command)
+    site = small_site().model_copy(update={"nodes": small_site().nodes | {"router": router}})
+    assert could_consent(site, "router", fault) is expected
