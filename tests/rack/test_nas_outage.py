@@ -9,6 +9,7 @@ from blackstart.practice.rack.demo.drills import INVENTORY
 from tests.support.paths import ROOT
 from tests.support.rack.command import on
 from tests.support.rack.drills import DrillRoom
+from tests.support.rack.small_sites import demo_inventory
 
 FILE = "test_nas_outage.py"
 MOUNTS = load(ROOT / INVENTORY).mounts
@@ -50,12 +51,13 @@ def test_nas_outage_drill_observes_the_outage_and_the_recovery_of_client_mounts(
         assert on(host, "pgrep -x stat || echo none") == "none"
 
 
-def test_nas_drill_fails_for_an_export_that_is_lost_in_the_restart(demo_room: DrillRoom) -> None:
+@pytest.mark.usefixtures("reset_afterwards")
+def test_nas_drill_fails_for_an_export_that_is_lost_in_the_restart(tmp_path) -> None:
     """Somebody changed the file and did not apply it: nobody notices until the server starts."""
     on("nas1", "sed -i 's|^\\(/export/backups\\) .*|\\1 192.0.2.0/24(rw,fsid=2)|' /etc/exports")
     lost = [name for name, mount in MOUNTS.items() if mount.export == "/export/backups"]
-    soon = {f"mounts/{name}": "45s" for name in MOUNTS}
-    told = demo_room.run("test_nas_stops", "nas1", soon, file=FILE)
+    room = DrillRoom(tmp_path, demo_inventory(tmp_path, budget="45s"))
+    told = room.run("test_nas_stops", "nas1", file=FILE)
     assert told.exit_code == 1
     failed = told.in_summary("fail")
     for name in lost:

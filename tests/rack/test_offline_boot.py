@@ -16,6 +16,7 @@ from tests.support.rack.small_sites import demo_inventory
 pytestmark = [pytest.mark.topology("demo"), pytest.mark.usefixtures("pristine_again")]
 
 NEIGHBOUR = "maas"
+BUDGET = "60s"
 PUBLIC = "203.0.113.80"
 DOWNLOAD = f"curl -fsS -m 10 -o /dev/null http://{PUBLIC}/"
 WATCH = f"while :; do {DOWNLOAD} && echo up || echo down; sleep 5; done >/run/internet.log"
@@ -44,7 +45,7 @@ def internet(up, tmp_path_factory):
 
 def boot_offline(directory, changes=None):
     permitted = consents("internet-cut-off", "guest-reboot")
-    inventory = demo_inventory(directory, app_entry("60s") | permitted | (changes or {}))
+    inventory = demo_inventory(directory, app_entry(BUDGET) | permitted | (changes or {}), BUDGET)
     scenario = "test_guest_boots_without_internet"
     return DrillRoom(directory, inventory).run(scenario, GUEST, file="test_offline.py")
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 import pytest
 
 from blackstart.practice.rack.topology import PVE
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.rack import drifts
-from tests.support.rack.drills import DrillRoom
-
-BUDGET = "150s"
-"""Half as long again as a healthy boot on emulated processors."""
+from tests.support.rack.drills import INVENTORY, DrillRoom
+from tests.support.rack.small_sites import VM_BUDGET, budget_changes
 
 pytestmark = pytest.mark.usefixtures("reset_afterwards")
 
@@ -19,9 +18,9 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
     drifts.remove_reservation(moved)
     drifts.remove_restart_policy()
     drifts.corrupt_zone_file()
-    paths = ("guests/k3s1", "services/k3s1-api", "services/web", "dns/servers/maas")
+    inventory = inventory_with_changes(INVENTORY, budget_changes(INVENTORY, VM_BUDGET), tmp_path)
 
-    result = DrillRoom(tmp_path).run("test_node_reboot", "pve1", dict.fromkeys(paths, BUDGET))
+    result = DrillRoom(tmp_path, inventory).run("test_node_reboot", "pve1")
 
     result.assert_failures(
         ("guests-boot", "k3s1"),
