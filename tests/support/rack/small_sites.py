@@ -20,7 +20,7 @@ QUICK_BUDGET = "40s"
 VM_BUDGET = "150s"
 """Half as long again as a hypervisor's reboot on emulated processors."""
 DEMO_FAULTS = {
-    "pve1": ("reboot", "power-cut", "cold-start"),
+    "pve1": ("reboot", "power-cut", "cold-start", "internet-cut-off"),
     "nas1": ("nas-stop", "nas-block", "nas-stale", "cold-start"),
 }
 

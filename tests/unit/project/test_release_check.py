@@ -23,7 +23,8 @@ ALL = ["first", "second", "third"]
 
 
 @pytest.fixture
-def project(tmp_path):
+def project(tmp_path, monkeypatch):
+    monkeypatch.delenv("TOX_WORK_DIR", raising=False)
     (tmp_path / "tox.ini").write_text(TOX_INI)
     (tmp_path / ".gitignore").write_text("build/\n.tox/\n.venv\n")
     (tmp_path / "build").mkdir()
