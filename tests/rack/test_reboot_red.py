@@ -32,5 +32,7 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
         ("services-answer", "web"),
         ("nodes-ready", "k3s"),
     )
-    reason = result.judgement("addresses-stable", "k3s1")["reason"]
-    assert [text for text in (moved.mac, "10.77.0.2", "certificate") if text not in reason] == []
+    evidence = result.judgement("addresses-stable", "k3s1")["evidence"]
+    new_address = [line for line in evidence if "10.77.0.2" in line]
+    assert any(moved.mac in line for line in new_address)
+    assert any("certificate" in line for line in new_address)
