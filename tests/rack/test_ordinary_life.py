@@ -235,6 +235,9 @@ def test_fault_is_reverted_when_another_user_halts_the_drill(room: Room, shared:
     def say(command: Callable[..., None]) -> str:
         return CliRunner().invoke(command, ["--inventory", inventory]).output  # type: ignore[arg-type]
 
+    # Load both commands' modules now: the other user may be unable to read this Python's files.
+    say(halt)
+    say(resume)
     terminal = Terminal(room, "halt")
     try:
         assert "a running drill will revert its fault and end" in as_stranger(lambda: say(halt))
