@@ -19,7 +19,7 @@ from execnet import XSpec
 from blackstart.runtime import redaction
 from blackstart.runtime.invocation import repeating_options
 from tests import preloaded, programs, reach, speed_patches, suites
-from tests.skips import Skips
+from tests.skips import PERMITTED, Skips
 
 pytest.register_assert_rewrite("tests.support")
 
@@ -75,7 +75,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     parser.addoption(
         "--allow-skips",
-        choices=("any", "expected", "history", "none"),
+        choices=PERMITTED,
         default="any",
         help="fail the run on any other skip; tests/skips.py lists the expected ones",
     )

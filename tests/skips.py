@@ -7,14 +7,16 @@ from collections import Counter
 
 import pytest
 
+ROOT_USER = "another user, mostly root"
+PROGRAM = "an optional program (pytest -rs names it)"
 HISTORY = "the full git history"
 EXPECTED = {
-    "another user, mostly root": r"needs root|^only root |^root can read ",
+    ROOT_USER: r"needs root|^only root |^root can read ",
     "recorded answers and files in ../shared, which are not distributed": (
         r"^no recorded (answers|files|lease file) |(recorded answers|vendor's schema).* not here"
         r"|^the released files are not here"
     ),
-    "an optional program (pytest -rs names it)": (
+    PROGRAM: (
         r"\b(kube-apiserver|etcd|kubectl|fence-agents|promtool|rpm|virsh|xz|bzip2|lz4|lzop)\b"
     ),
     "a kernel feature: user namespaces, FUSE, tun, seccomp, ICMP or IPv6": (
@@ -24,6 +26,14 @@ EXPECTED = {
     HISTORY: r"not in this clone's history",
 }
 """What fast and extended tests may lack as an ordinary user in a plain clone, and the reasons."""
+PERMITTED = {
+    "any": set(EXPECTED),
+    "expected": set(EXPECTED),
+    "release": set(EXPECTED) - {ROOT_USER, PROGRAM},
+    "history": {HISTORY},
+    "none": set(),
+}
+"""The entries of ``EXPECTED`` that each value of ``--allow-skips`` permits."""
 
 
 def classify(reason: str) -> str | None:
@@ -44,8 +54,7 @@ class Skips:
             return
         reason = report.longrepr[2].removeprefix("Skipped: ")
         need = classify(reason)
-        permitted = {"none": (), "history": (HISTORY,)}.get(self.allowed, EXPECTED)
-        if need in permitted:
+        if need in PERMITTED[self.allowed]:
             self.expected[need] += 1
         else:
             self.others.setdefault(reason, []).append(report.nodeid)

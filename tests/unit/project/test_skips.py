@@ -61,11 +61,17 @@ def test_missing_program_that_tox_fetches_is_unexpected(program, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("reason", "is_allowed"),
-    [("5f579ac is not in this clone's history", True), ("needs root", False)],
+    ("mode", "reason", "is_allowed"),
+    [
+        ("history", "5f579ac is not in this clone's history", True),
+        ("history", "needs root", False),
+        ("release", maas_recorded.ABSENT, True),
+        ("release", "needs etcd on PATH", False),
+        ("release", "needs root", False),
+    ],
 )
-def test_history_mode_allows_only_a_missing_history(reason, is_allowed):
-    skips = Skips("history")
+def test_mode_allows_only_its_own_skips(mode, reason, is_allowed):
+    skips = Skips(mode)
     longrepr = ("test_a.py", 1, f"Skipped: {reason}")
     skips.pytest_runtest_logreport(SimpleNamespace(skipped=True, nodeid="a", longrepr=longrepr))
     session = SimpleNamespace(exitstatus=pytest.ExitCode.OK)

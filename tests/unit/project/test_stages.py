@@ -39,10 +39,19 @@ def files_run_in(sections):
     return {file for command in commands if "pytest" in command for file in files_run_by(command)}
 
 
-def test_every_test_file_belongs_to_ci_or_a_release_stage():
-    unstaged = set(TESTS.rglob("test_*.py")) - files_run_in([*CI_ENVIRONMENTS, *STAGES])
+def unstaged_files(sections):
+    files = set(TESTS.rglob("test_*.py")) - files_run_in(sections)
+    return sorted(str(file.relative_to(ROOT)) for file in files)
 
-    assert sorted(str(file.relative_to(ROOT)) for file in unstaged) == [], "add these to tox.ini"
+
+def test_every_test_file_belongs_to_ci_or_a_release_stage():
+    assert unstaged_files([*CI_ENVIRONMENTS, *STAGES]) == [], "add these to tox.ini"
+
+
+def test_file_is_unstaged_without_its_stage():
+    stages = [name for name in STAGES if name != "testenv:release-rack-kills"]
+
+    assert unstaged_files([*CI_ENVIRONMENTS, *stages]) == ["tests/rack/test_kill_sweep.py"]
 
 
 def test_each_rack_file_is_in_one_stage():

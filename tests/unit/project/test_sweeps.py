@@ -26,3 +26,12 @@ def test_sample_has_the_marked_size_and_depends_only_on_the_seed(pytester):
     ] * 3
     assert sample("1") == sample("1", items[::-1])
     assert sample("1") != sample("2")
+
+
+def test_marked_file_is_one_sweep(pytester):
+    pytester.makeini("[pytest]\nmarkers = sweep")
+    items = pytester.getitems(f"{SOURCE}\ndef test_plain(): ...\npytestmark = pytest.mark.sweep(1)")
+
+    names = [item.originalname for item in set(items) - set(omitted_cases(items, "1"))]
+
+    assert (len(names), names.count("test_sweep")) == (3, 2)
