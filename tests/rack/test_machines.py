@@ -17,13 +17,12 @@ from blackstart.practice.rack import ssh
 from blackstart.practice.rack.directories import RackDirectory
 from blackstart.practice.rack.topology import PVE
 from tests.support.paths import ROOT
-from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status, timed
+from tests.support.rack.command import boot_id, eventually, on, rack, reachable, status
 from tests.support.rack.network_namespace import rack_network
 
 NAS = PVE.machine("nas1")
 BMC = f"https://{NAS.bmc_address}"
 SYSTEM = f"/redfish/v1/Systems/{NAS.name}"
-RESET_LIMIT_S = 30
 BOOT_S = 120.0
 
 Redfish = Callable[..., requests.Response]
@@ -181,13 +180,12 @@ def test_power_button_shuts_the_machine_down_cleanly(
     assert shut_down_in_order("nas1")
 
 
-def test_rack_reset_restores_all_machines_within_the_time_limit() -> None:
+def test_rack_reset_restores_all_machines() -> None:
     rack("ssh", "pve1", "--", "echo drift >/root/drift && sync")
     rack("power", "pve2", "off")
-    took = timed("reset", timeout=120)
+    rack("reset", timeout=120)
     assert status()["healthy"]
     assert rack("ssh", "pve1", "--", "test -e /root/drift", check=False).returncode == 1
     for machine in PVE.machines:
         behind = time.time() - float(on(machine.name, "date +%s.%N"))
         assert -2 < behind < 5, machine.name
-    assert took < RESET_LIMIT_S

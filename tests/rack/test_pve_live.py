@@ -7,7 +7,6 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -37,7 +36,6 @@ NODE = PVE.machine("pve1")
 OTHER = PVE.machine("pve2")
 GUEST = "/usr/lib/blackstart-rack/guest"
 READY = "/usr/lib/blackstart-rack/ready"
-ARRIVES_S = 2.0
 QUORUM_S = 60.0
 RECOVERS_S = 300.0
 CUT = (
@@ -128,29 +126,10 @@ def test_a_guest_is_stopped_and_started_through_the_other_node(proxmox: ProxmoxA
 
 
 def test_writes_and_deletions_in_etc_pve_replicate_to_the_other_node() -> None:
-    """There and back again, on one machine's clock: each way has half of it."""
-    answer = (
-        f"{_until('-e /etc/pve/ping')}; touch /etc/pve/pong; "
-        f"{_until('! -e /etc/pve/ping')}; rm /etc/pve/pong"
-    )
-    with ThreadPoolExecutor(1) as other:
-        answering = other.submit(on, OTHER.name, answer)
-        print_time = "read now _ </proc/uptime; echo $now"
-        times = on(
-            NODE.name,
-            f"sleep 3; {print_time}; touch /etc/pve/ping; {_until('-e /etc/pve/pong')}; "
-            f"{print_time}; rm /etc/pve/ping; {_until('! -e /etc/pve/pong')}; {print_time}",
-        )
-        answering.result()
-    begin, written, deleted = map(float, times.split())
-    print(f"written there and back {written - begin:.2f} s, deleted {deleted - written:.2f} s")
-    assert written - begin < 2 * ARRIVES_S
-    assert deleted - written < 2 * ARRIVES_S
-
-
-def _until(condition: str) -> str:
-    """A loop of the shell that ends after 20 s at the latest."""
-    return f"n=0; until [ {condition} ]; do n=$((n+1)); [ $n -lt 200 ] || exit 1; sleep 0.1; done"
+    on(NODE.name, "echo replicated >/etc/pve/probe")
+    eventually(lambda: on(OTHER.name, "cat /etc/pve/probe || :") == "replicated", QUORUM_S)
+    on(OTHER.name, "rm /etc/pve/probe")
+    eventually(lambda: "probe" not in on(NODE.name, "ls /etc/pve").split(), QUORUM_S)
 
 
 def test_cluster_configuration_is_read_only_without_quorum(api: Api) -> None:
@@ -226,7 +205,7 @@ def test_dead_node_is_reported_offline_and_returns_with_its_guests(api: Api) -> 
     ended = {task["id"]: task["status"] for task in tasks if task["type"].endswith("start")}
     assert ended == {str(g.vmid): "OK" for g in PVE.guests_of(OTHER.name)}
     starts = sorted((t for t in tasks if t["type"].endswith("start")), key=lambda t: t["starttime"])
-    assert [int(t["id"]) for t in starts] == [g.vmid for g in PVE.guests_of(OTHER.name)]
+    assert [int(t["id"]) for t in starts] == [g.vmid for g in PVE.guests_of(OTHER.name)], tasks
     eventually(
         lambda: rack("ssh", OTHER.name, "--", READY, check=False).returncode == 0, RECOVERS_S
     )

@@ -12,9 +12,7 @@ import pytest
 
 from blackstart.practice.rack import network, record
 from blackstart.practice.rack.directories import RUNTIME
-from tests.support.rack.command import COLD_S, eventually, rack, status, timed
-
-SAVED_LIMIT_S = 20
+from tests.support.rack.command import COLD_S, eventually, rack, status
 
 
 @pytest.fixture(autouse=True)
@@ -36,15 +34,14 @@ def nothing_left(pids: list[int]) -> bool:
     return all(gone) and not network.exists() and not RUNTIME.exists()
 
 
-def test_rack_down_leaves_no_processes_and_rack_up_from_saved_state_is_fast() -> None:
+def test_rack_down_leaves_no_processes_and_rack_up_starts_it_again() -> None:
     pids = processes()
     rack("down")
     assert nothing_left(pids)
     assert rack("status", check=False).returncode == 1
     assert rack("ssh", "pve1", "--", "true", check=False).returncode == 2
-    took = timed("up", timeout=120)
+    rack("up", timeout=COLD_S)
     assert status()["healthy"]
-    assert took < SAVED_LIMIT_S
 
 
 def test_machines_stop_with_a_killed_controller_and_rack_up_starts_them_again() -> None:

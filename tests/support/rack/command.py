@@ -6,7 +6,6 @@ import json
 import operator
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -39,13 +38,6 @@ def rack(
     if check:
         assert done.returncode == 0, f"rack {' '.join(words)}: {done.stdout}{done.stderr}"
     return done
-
-
-def timed(*words: str, timeout: float) -> float:
-    """Run ``blackstart rack WORDS``; how many seconds it took."""
-    begun = time.monotonic()
-    rack(*words, timeout=timeout)
-    return time.monotonic() - begun
 
 
 def status() -> dict[str, Any]:
