@@ -503,6 +503,10 @@ accept:
     target: k3s
     reason: three servers live on two hypervisors, so one of these carries two of them
     until: 2099-12-31
+  - check: clusters_outlive_the_host
+    target: pve2
+    reason: three servers live on two hypervisors, so one of these carries two of them
+    until: 2099-12-31
   - check: network_mount_outlasts_the_boot_of_its_server
     target: pve1
     reason: mount-retry@.service mounts them as soon as the NAS answers
