@@ -120,6 +120,7 @@ def read_cluster_views(
 ) -> tuple[Mapping[str, MachineClusterReport], Sequence[Cluster]]:
     """Read each machine's view of its clusters, from here or from a worker of ``--engine``."""
     from blackstart.observe.clusters.read import ClusterReportReader
+    from blackstart.observe.collect.snapshots import timed_out_hosts
 
     config = request.config
     if config.getoption("no_requests", False):
@@ -129,11 +130,12 @@ def read_cluster_views(
         with _explaining_missing_dask():
             from blackstart.plugin.engine import read_cluster_views_on_workers
         return read_cluster_views_on_workers(engine, inventory), ()
-    request.getfixturevalue("facts")
+    facts = request.getfixturevalue("facts")
     site = config.stash.get(READ_SITE, None)
     if site is None or getattr(site, "cluster_views", None) is None:
         return {}, ()
-    return ClusterReportReader(inventory, site.runner).survey()
+    with site.reachability.marked_down(timed_out_hosts(facts)):
+        return ClusterReportReader(inventory, site.runner).survey()
 
 
 @contextmanager

@@ -18,6 +18,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
 from blackstart.model.results.cause import FindingRootCause
+from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.pace import paced, scaled_monotonic
 from blackstart.runtime.invocation import blackstart_command
@@ -102,6 +103,15 @@ def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverE
         name: _with_endpoint_cause(name, answer)
         for name, answer in answers.items()
         if isinstance(answer, Unreachable | TimedOut)
+    }
+
+
+def timed_out_hosts(facts: SiteFacts) -> Mapping[str, DriverError]:
+    """Return the error of each host whose first request timed out."""
+    return {
+        name: TimedOut(host.boot_id.error)
+        for name, host in facts.hosts.items()
+        if (cause := host.boot_id.because) and cause.name == name and cause.timed_out
     }
 
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -25,6 +26,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect import snapshots
 from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, take_snapshots
+from blackstart.plugin.census import READ_SITE, read_cluster_views
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.servers import sshd as server
 from tests.support.servers.tls_server import Authority, Reply, serving
@@ -109,6 +111,21 @@ def test_hosts_are_still_read_over_ssh_when_the_proxmox_api_refuses_connections(
     assert took_s < WHOLE_S + snapshots.GRACE_S
     assert found[HOSTS]["well"].kernels.known
     assert "refused" in found[READINESS].proxmox.online.error
+
+
+def test_cluster_survey_of_the_checks_does_not_wait_for_a_hung_host_again(
+    sshd: server.Sshd, tmp_path: Path
+) -> None:
+    inventory = lab(sshd, server.free_port(), tmp_path, 1)
+    with silent("127.0.0.2", sshd.port), connect(inventory) as site:
+        config = SimpleNamespace(getoption=lambda *_: None, stash={READ_SITE: site})
+        fixtures = {"facts": take_snapshots(site, [FACTS])[FACTS]}
+        request = SimpleNamespace(config=config, getfixturevalue=fixtures.get)
+
+        views, _ = read_cluster_views(request, inventory)
+
+    assert views["hung"].error == f"no answer within {GREET_S:.0f} s"
+    assert not views["well"].error
 
 
 def test_ssh_to_a_host_that_was_down_during_data_collection_is_attempted_again_afterwards(
