@@ -13,9 +13,9 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.model.hypervisors.libvirt_guests import LXC
-from tests.rack.verify_commands import VERIFY_S, Decided, typed
+from tests.rack.verify_commands import Decided, typed
 from tests.support.paths import ROOT
-from tests.support.rack.command import on, slowness
+from tests.support.rack.command import on
 from tests.support.rack.drills import DrillRoom
 
 INVENTORY = ROOT / "inventory" / "rack-libvirt.yaml"
@@ -112,7 +112,7 @@ def foretold(tmp_path_factory: pytest.TempPathFactory) -> Decided:
     assert {*on(HOST, f"sync; {LXC.virsh} list --name").split()} >= {*DRIFTS}
     output = tmp_path_factory.mktemp("verify") / "decision.json"
     words = ("--inventory", str(INVENTORY), "--before", f"reboot:{HOST}", "--json", str(output))
-    typed("verify", *words, within_s=VERIFY_S * slowness())
+    typed("verify", *words)
     return Decided.of(output)
 
 

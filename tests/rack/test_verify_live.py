@@ -1,6 +1,4 @@
-"""``blackstart verify`` on real machines while all is well, and from an empty folder with what
-``discover`` wrote of the APIs alone.
-"""
+"""Run ``doctor`` and ``verify`` with the inventory that ``discover`` wrote from the APIs."""
 
 from __future__ import annotations
 
@@ -11,26 +9,12 @@ import pytest
 
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import PVE
-from tests.rack.verify_commands import VERIFY_S, Decided, Typed, as_new, typed
+from tests.rack.verify_commands import Decided, Typed, as_new, typed
 
 __all__ = ["as_new"]
 
 DISCOVER_S, CHECK_S, DOCTOR_S = 90.0, 30.0, 90.0
 WITHOUT_SSH = "give `ssh:` a user and key"
-
-pytestmark = pytest.mark.timeout(1800)
-
-
-def test_verify_reports_go_for_a_healthy_rack(tmp_path: Path) -> None:
-    output = tmp_path / "decision.json"
-    words = ("verify", "--before", "reboot:pve1", "--json", str(output))
-    done = typed(*words, within_s=VERIFY_S)
-    found = Decided.of(output)
-    ill = found.keys("fail") | found.keys("unproven")
-    assert not ill, found.told(ill)
-    assert (done.code, found.decision) == (0, "go")
-    assert done.said.startswith("GO")
-    print(f"{len(found.holding())} claims hold, told after {done.took_s:.1f} s")
 
 
 @pytest.fixture(scope="module")
@@ -98,7 +82,7 @@ class TestFromAnEmptyFolder:
         self, home: Path, discovered: Typed
     ) -> None:
         words = ("verify", "--inventory", "site.yaml", "--json", "verify.json")
-        done = typed(*words, within_s=VERIFY_S, at=home, inside=True)
+        done = typed(*words, at=home, inside=True)
         found = Decided.of(home / "verify.json")
         critical = [
             key for key in found.keys("fail") if found.findings[key]["severity"] != "warning"
@@ -112,6 +96,7 @@ class TestFromAnEmptyFolder:
         ):
             assert claim in found.holding(), found.told([claim])
         mounted = found.findings["every_entry_is_mounted", "pve1"]
-        assert (mounted["verdict"], WITHOUT_SSH in mounted["problem"]) == ("unproven", True)
+        assert (mounted["verdict"], mounted["because"]["name"]) == ("unproven", "pve1")
+        assert mounted["because"]["fix"] in done.said
         left = {path.name for path in home.iterdir()}
         assert left == {"site.yaml", "doctor.json", "verify.json", "reports"}

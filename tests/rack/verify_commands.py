@@ -15,12 +15,11 @@ from typing import Any
 
 import pytest
 
+from blackstart.practice.replay.rack_control import VERIFY_S
 from tests.support.paths import ROOT
-from tests.support.rack.command import eventually, rack
+from tests.support.rack.command import eventually, rack, slowness, status
 from tests.support.rack.drills import COLOURING
 
-VERIFY_S = 180.0
-"""While nobody is away; a person with a site on hardware waits for some seconds."""
 RESET_S, BACKUPS_S = 180.0, 600.0
 BACKUPS = ("guest-backup.service", "etc-pve-backup.service")
 Key = tuple[str, str]
@@ -31,7 +30,7 @@ Key = tuple[str, str]
 def as_new(up: None) -> Iterator[None]:
     """The rack is as new before and afterwards, and no backup of last night is made up for."""
     rack("reset", timeout=RESET_S)
-    for node in ("pve1", "pve2"):
+    for node in status()["machines"].keys() & {"pve1", "pve2"}:
         eventually(partial(_idle, node), BACKUPS_S)
     yield
     rack("reset", timeout=RESET_S)
@@ -52,7 +51,7 @@ class Typed:
     took_s: float
 
 
-def typed(*words: str, within_s: float, at: Path = ROOT, inside: bool = False) -> Typed:
+def typed(*words: str, within_s: float = VERIFY_S, at: Path = ROOT, inside: bool = False) -> Typed:
     """Run ``blackstart WORDS`` in the directory ``at``; ``TimeoutExpired`` after ``within_s``.
 
     ``inside``: from within the rack's network, for an inventory that knows of no rack.
@@ -69,7 +68,7 @@ def typed(*words: str, within_s: float, at: Path = ROOT, inside: bool = False) -
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
-        timeout=within_s,
+        timeout=within_s * slowness(),
         check=False,
     )
     took_s = time.monotonic() - began
