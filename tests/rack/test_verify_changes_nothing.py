@@ -10,7 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.rack.verify_commands import VERIFY_S, as_new, typed
+from blackstart.practice.rack.demo.drills import INVENTORY
+from blackstart.practice.rack.topology import DEMO
+from tests.rack.verify_commands import Decided, as_new, typed
 from tests.support.rack.command import on, rack
 from tests.support.rack.fingerprints import difference, fingerprint, fingerprints, kinds
 
@@ -19,36 +21,34 @@ QUIET_S = 45.0
 """Before each look: what has just begun grows old enough to be counted, and systemd-timedated,
 which D-Bus starts to answer timedatectl(1), ends after 30 s without a question."""
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = pytest.mark.topology("demo")
 
 
-def test_read_only_commands_change_nothing_on_the_rack(tmp_path: Path) -> None:
+def test_verify_changes_nothing_on_any_host(tmp_path: Path) -> None:
     time.sleep(QUIET_S)
-    before = fingerprints()
-    words = ("verify", "--before", "cold-start", "--json", str(tmp_path / "decision.json"))
-    assert typed(*words, within_s=VERIFY_S).code == 0
+    before = fingerprints(DEMO)
+    output = tmp_path / "decision.json"
+    typed("verify", "--inventory", INVENTORY, "--before", "cold-start", "--json", str(output))
     time.sleep(QUIET_S)
-    after = fingerprints()
+    after = fingerprints(DEMO)
+
+    inspected = {target for _, target in Decided.of(output).holding()}
+    assert inspected >= before.keys()
     changed = {name: difference(before[name], after[name]) for name in before}
-    print(f"{sum(map(len, after.values()))} lines of {len(after)} machines and guests compared")
     assert {name: lines for name, lines in changed.items() if lines} == {}
 
 
 LEASES = "/var/snap/maas/common/maas/dhcp/dhcpd.leases"
 CHANGES = {
-    "app1": {
+    "docker1": {
         ("etc", "drift"): ("touch /etc/drift", "rm /etc/drift"),
         ("temporary", "drift"): ("touch /tmp/drift", "rm /tmp/drift"),
         ("address", "192.0.2.9"): (
             "ip addr add 192.0.2.9/32 dev lo",
             "ip addr del 192.0.2.9/32 dev lo",
         ),
-    },
-    "k3s2": {
         ("etc", "/etc/hosts"): ("chmod 600 /etc/hosts", "chmod 644 /etc/hosts"),
         ("root", "drift"): ("touch /root/drift", "rm /root/drift"),
-    },
-    "docker1": {
         ("volume", "drift"): ("docker volume create drift", "docker volume rm drift"),
         ("container", "web"): ("docker restart -t 2 $(docker ps -q)", "true"),
         ("kept", "drift"): ("touch /opt/drift", "rm /opt/drift"),
@@ -68,8 +68,6 @@ CHANGES = {
             "ip route del blackhole 192.0.2.9",
         ),
         ("start", "prometheus-node-exporter"): ("systemctl restart prometheus-node-exporter", ":"),
-    },
-    "pve2": {
         ("unit", "drift.service"): (
             "systemd-run --quiet --unit=drift sleep 900",
             "systemctl stop drift",
@@ -78,8 +76,8 @@ CHANGES = {
             "systemctl mask --runtime --quiet prometheus-node-exporter",
             "systemctl unmask --runtime --quiet prometheus-node-exporter",
         ),
-        ("guest", "stopped"): ("pct stop 120", "pct start 120"),
-        ("task", "vzstop:120"): (":", ":"),  # of the stop before
+        ("guest", "stopped"): ("qm stop 110", "qm start 110"),
+        ("task", "qmstop:110"): (":", ":"),  # of the stop before
     },
     "nas1": {
         ("packets", "drift"): ("nft add table inet drift", "nft delete table inet drift"),

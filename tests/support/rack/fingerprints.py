@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
-from blackstart.practice.rack.topology import PVE, RackMachine
+from blackstart.practice.rack.topology import RackMachine, RackTopology
 from tests.support.rack.command import on
 
 TEXT = Path(__file__).with_name("fingerprint.sh").read_text("utf-8")
@@ -15,10 +16,10 @@ BOUND_S = 300.0
 AGED_S = 30
 """Processes that are younger come and go."""
 EVERYWHERE = frozenset({"etc", "boot", "mount", "address", "unit", "enabled", "start", "process"})
-HYPERVISOR = frozenset({"pve", "guest", "kept", "task"})
 ALSO = {
-    **{"pve1": HYPERVISOR, "pve2": HYPERVISOR, "nas1": frozenset({"export", "kept"})},
-    **{"maas": frozenset({"maas"}), "dns2": frozenset({"zone"}), "app1": frozenset({"kept"})},
+    "pve1": frozenset({"pve", "guest", "kept", "task"}),
+    "nas1": frozenset({"export", "kept"}),
+    "maas": frozenset({"maas"}),
     "docker1": frozenset({"container", "network", "kept"}),
 }
 """Kinds of line that each has at least; one that is missing was not read."""
@@ -36,15 +37,15 @@ def fingerprint(name: str, *, aged_s: int = AGED_S) -> Lines:
     return lines
 
 
-def fingerprints() -> Mapping[str, Lines]:
+def fingerprints(topology: RackTopology) -> Mapping[str, Lines]:
     """All machines side by side, and each one's guests after it."""
-    with ThreadPoolExecutor(len(PVE.machines)) as pool:
-        found = pool.map(_of_machine, PVE.machines)
+    with ThreadPoolExecutor(len(topology.machines)) as pool:
+        found = pool.map(partial(_of_machine, topology), topology.machines)
         return {name: lines for each in found for name, lines in each.items()}
 
 
-def _of_machine(machine: RackMachine) -> Mapping[str, Lines]:
-    names = (machine.name, *(guest.name for guest in PVE.guests_of(machine.name)))
+def _of_machine(topology: RackTopology, machine: RackMachine) -> Mapping[str, Lines]:
+    names = (machine.name, *(guest.name for guest in topology.guests_of(machine.name)))
     return {name: fingerprint(name) for name in names}
 
 
