@@ -16,7 +16,6 @@ from tests.support.rack.upgrade_cases import CASES, Side
 from tests.support.rack.upgrade_rounds import INSTALLED, ON_A_NODE, ROUNDS
 from tests.support.rack.upgrade_runner import STEPS, Bench, bench
 
-EXIT_CODES = {"good": 0, "bad": 1}
 GUEST_OF = {name: guest for guest, names in INSTALLED.items() for name in names}
 
 pytestmark = pytest.mark.topology(None)
@@ -81,6 +80,8 @@ def test_leftover_scan_finds_directories_disks_mounts_and_bridges(site: Bench) -
 @pytest.fixture(scope="module")
 def node(site: Bench) -> Bench:
     """The hypervisor has a service to upgrade."""
+    # ``verify --after`` waits this long for a lost port.
+    site.declare({f"nodes/{NODE.name}/boot_budget": f"{paced_seconds(30)}s"})
     site.prepare_node(NODE.name)
     return site
 
@@ -90,14 +91,14 @@ def node(site: Bench) -> Bench:
 def test_verify_before_upgrade_fails_a_broken_kernel_upgrade_and_passes_a_working_one(
     node: Bench, name: str, side: Side
 ) -> None:
-    assert node.foresee(NODE.name, [name], side) == EXIT_CODES[side]
+    node.foresee(NODE.name, [name], side)
 
 
 @pytest.mark.parametrize("side", ["bad", "good"])
 def test_verify_after_upgrade_compares_a_node_with_its_earlier_state(
     node: Bench, side: Side
 ) -> None:
-    assert node.compare(NODE.name, side) == (0, EXIT_CODES[side])
+    node.compare(NODE.name, side)
 
 
 def test_upgrade_cases_cover_twelve_harmful_and_twelve_harmless_upgrades() -> None:

@@ -292,10 +292,10 @@ class Bench:
             assert not survivors(harness.pid)
             assert code == 0
 
-    def foresee(self, node: str, names: Sequence[str], side: Side) -> int:
-        """``verify --before upgrade`` on a node where these kernels are due; its exit code.
+    def foresee(self, node: str, names: Sequence[str], side: Side) -> None:
+        """Assert that ``verify --before upgrade`` names each bad kernel and passes each good one.
 
-        The check of each bad case fails and names it, that of each good one passes.
+        The exit code is ignored, because a node in a container has other, unproven findings.
         """
         offers = {name: CASES[name].offer(side) for name in names}
         lacking = {it for offer in offers.values() for it in offer.kernel or ()}
@@ -306,7 +306,7 @@ class Bench:
         self.apt(node, "--download-only", "dist-upgrade")
         self.on(node, BOOT.format(size_mib=size_mib), SETUP_S)
         try:
-            code, document = self.typed("verify", "--before", "upgrade")
+            _, document = self.typed("verify", "--before", "upgrade")
         finally:
             self.on(node, "umount /boot; apt-get clean", SETUP_S)
         wrong = []
@@ -316,23 +316,21 @@ class Bench:
                 wrong.append(f"{offer.name} is {verdict}: {text}")
             wrong += unnamed(offer, text)
         assert not wrong, wrong
-        return code
 
-    def compare(self, node: str, side: Side) -> tuple[int, int]:
-        """A node's real upgrade of the case ``port``; the exit codes of ``verify`` around it."""
+    def compare(self, node: str, side: Side) -> None:
+        """Upgrade the case ``port`` on a node, and assert what ``verify --after`` finds."""
         case, place = CASES["port"], self.place()
         self.offer(node, ())
         self.apt(node, "--allow-downgrades", "install", *(f"{it.name}=1" for it in case.old))
         self.offer(node, case.offer(side).packages)
-        before, _ = self.typed("verify", "--before", "upgrade", place=place)
+        self.typed("verify", "--before", "upgrade", place=place)
         self.apt(node, "dist-upgrade")
-        after, document = self.typed("verify", "--after", "upgrade", place=place)
+        _, document = self.typed("verify", "--after", "upgrade", place=place)
         verdict, text = _finding(document, "ports_survive_the_upgrade", node)
         if side == "good":
             text = json.dumps(document["upgrade"]["hosts"][node])
         assert verdict == {"bad": "fail", "good": "pass"}[side], text
         assert unnamed(case.offer(side), text) == [], text
-        return before, after
 
     @contextmanager
     def _without_a_trace(self, guests: Iterable[str]) -> Iterator[Path]:
