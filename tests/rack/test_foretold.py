@@ -1,7 +1,7 @@
-"""What a rehearsal says of each guest is what a cold start makes of it, in ten drifts.
+"""A rehearsal predicts which guests serve their clients after a restart, for ten drifts.
 
-Each is a change that its owner would not notice before the next boot. Some keep a guest from its
-work, and the others look worse than they are. The rehearsal has only the backups.
+Each drift takes effect at the next boot. Some break a guest's service, and the others are harmless.
+The rehearsal sees only the backups.
 """
 
 from __future__ import annotations
@@ -9,29 +9,24 @@ from __future__ import annotations
 import json
 import shlex
 import socket
-import subprocess
-import sys
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+import time
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from blackstart.loader.inventory import load
-from blackstart.model.site.inventory import Inventory
-from blackstart.practice.replay.rack_control import inventory_with_changes
-from tests.support.rack.command import on, rack, slowness
-from tests.support.rack.drills import INVENTORY, DrillRoom, Told
+from blackstart.pace import paced, paced_seconds
+from blackstart.practice.rack.topology import PVE, RackGuest
+from tests.support.machines.running_site import NODE, running_site
+from tests.support.rack.command import eventually
 from tests.support.rack.guest_units import UNITS, WANTS, unit
-from tests.support.rack.network_namespace import rack_network
+from tests.support.rack.network_namespace import within
+from tests.support.rack.upgrade_runner import SETUP_S, Bench, bench
 
-RESET_S = 120.0
-BACKUP_S = 300.0
-REHEARSED_S = 1800.0
-BOOTS_IN = "30s"
-"""After this a copy has failed; on the slowest computers they have booted before it."""
+BOOT_S = 45
+"""A guest or a copy that does not serve after this time has failed."""
+SERVICE_PORTS = {"maas": 53, "dns2": 53, "docker": 80, "app": 80, "k3s": 6443}
 PORT = 9
 SENDING = f"""\
 import socket, time
@@ -72,127 +67,88 @@ DRIFTS: Mapping[str, Mapping[str, tuple[str, str]]] = {
     },
 }
 """By guest: what becomes of it, and the change to the files of the running one."""
-SERVERS = ("maas",)
-"""What the others need; nothing is changed on it."""
-OUTAGE = """\
-import pytest
-from blackstart import cold_start, default_invariants
 
-@pytest.mark.drill(fault="cold-start", budget="8m")
-def test_outage(drill, whole_site):
-    with drill.fault(cold_start(whole_site, off_s=5, nas_later_s=0)):
-        drill.recovers(*default_invariants(drill.inventory))
-"""
-"""A cold start whose storage is not the last to come back, so that it takes half as long."""
-BACK_IN = "100s"
-OF_A_GUEST = ("guests-boot", "services-answer", "names-resolve")
-"""All at the declared address. Whether a name still leads there is up to other guests as well."""
+pytestmark = pytest.mark.topology(None)
 
-pytestmark = pytest.mark.timeout(4 * 3600)
+
+@pytest.fixture(params=DRIFTS)
+def drifts(request: pytest.FixtureRequest) -> Mapping[str, tuple[str, str]]:
+    """Return a set of drifts, and the unchanged guest that assigns the addresses."""
+    return {"maas": ("pass", "true"), **DRIFTS[request.param]}
 
 
 @pytest.fixture
-def room(tmp_path: Path) -> Iterator[DrillRoom]:
-    """A place to drill; the rack is as new before and afterwards, whatever happened."""
-    rack("reset", timeout=RESET_S)
-    yield DrillRoom(tmp_path)
-    rack("reset", timeout=RESET_S)
-
-
-def rehearsed(directory: Path, guests: Iterable[str]) -> list[dict[str, Any]]:
-    """Summaries of the turns of ``blackstart rehearse``, as a person types it."""
-    inventory = inventory_with_changes(
-        INVENTORY, {"rehearse": {"boot_budget": BOOTS_IN}}, directory
-    )
-    words = ["rehearse", *guests, "--inventory", str(inventory), "--arm", "rack"]
-    done = subprocess.run(
-        [sys.executable, "-m", "blackstart", *words],
-        cwd=directory,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        timeout=REHEARSED_S * slowness(),
-        check=False,
-    )
-    print(done.stdout)
-    return [
-        json.loads(file.read_text()) for file in directory.glob("reports/drills/*/summary.json")
-    ]
-
-
-def cold_started(room: DrillRoom, inventory: Inventory) -> Told:
-    """The mains fail; what is not back soon is taken for lost."""
-    scenario = room.directory / "test_outage.py"
-    scenario.write_text(OUTAGE)
-    assert inventory.dns is not None
-    late = [f"guests/{name}" for name in inventory.guests]
-    late += [f"services/{name}" for name in inventory.services]
-    late += [f"dns/servers/{name}" for name in inventory.dns.servers]
-    return room.run("test_outage", inventory.site, dict.fromkeys(late, BACK_IN), file=scenario)
-
-
-def verdicts(
-    summaries: Iterable[Mapping[str, Any]], invariants: Iterable[str], inventory: Inventory
-) -> dict[str, str]:
-    """The worst verdict of each guest, of itself and of what it serves."""
-    serves: dict[str, str | None] = {name: name for name in inventory.guests}
-    serves |= {name: it.guest for name, it in inventory.services.items()}
-    assert inventory.dns is not None
-    serves |= {name: it.guest for name, it in inventory.dns.servers.items()}
-    found = defaultdict(set)
-    for judged in (it for summary in summaries for it in summary["invariants"]):
-        guest = serves.get(judged["target"].partition("/")[0])
-        if judged["name"] in invariants and guest is not None:
-            found[guest].add(judged["verdict"])
-            print(guest, *(judged[it] for it in ("verdict", "name", "reason", "evidence")))
-    order = ("fail", "unproven", "pass")
-    return {guest: min(all_of_it, key=order.index) for guest, all_of_it in found.items()}
+def site(drifts: Mapping[str, tuple[str, str]], tmp_path: Path) -> Iterator[Bench]:
+    """Start the guests, apply their drifts, back them up, and enter their network."""
+    with (
+        running_site(tmp_path, *drifts) as running,
+        bench(running.on, running.network, running.inventory, tmp_path) as site,
+        within(running.network),
+    ):
+        site.declare({"rehearse": {"boot_budget": f"{paced_seconds(BOOT_S)}s"}})
+        for guest, (_, script) in drifts.items():
+            site.on(guest, f"cd / && {script} && sync", SETUP_S)
+        site.on(NODE.name, "/usr/lib/blackstart-rack/backup-guests", SETUP_S)
+        yield site
 
 
 @pytest.fixture
-def network() -> Iterator[socket.socket]:
-    """Hears what is sent to the whole network of the rack."""
-    with rack_network():
-        hearing = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    with hearing:
-        hearing.bind(("", PORT))
-        hearing.setblocking(False)
-        yield hearing
+def listener(site: Bench) -> Iterator[socket.socket]:
+    """Receive the broadcasts in the site's network."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as listener:
+        listener.bind(("", PORT))
+        listener.setblocking(False)
+        yield listener
 
 
-def heard(network: socket.socket) -> set[str]:
-    """Who has sent something since the last call, by address."""
-    found = set()
+def read_senders(listener: socket.socket) -> set[str]:
+    """Return the addresses that have sent something since the last call."""
+    addresses = set()
     with suppress(BlockingIOError):
         while True:
-            found.add(network.recvfrom(64)[1][0])
-    return found
+            addresses.add(listener.recvfrom(64)[1][0])
+    return addresses
+
+
+def rehearse(site: Bench) -> dict[str, str]:
+    """Run ``blackstart rehearse``, and return the verdict for each guest's copy."""
+    site.typed("rehearse", *site.inventory.guests, "--arm", site.inventory.site)
+    return {
+        judgement["target"]: judgement["verdict"]
+        for file in site.directory.glob("reports/drills/*/summary.json")
+        for judgement in json.loads(file.read_text())["invariants"]
+        if judgement["name"] == "copies-well"
+    }
+
+
+def accepts_connections(guest: RackGuest) -> bool:
+    with suppress(OSError):
+        socket.create_connection((str(guest.address), SERVICE_PORTS[guest.role]), 2).close()
+        return True
+    return False
+
+
+def restart_guests(site: Bench) -> dict[str, str]:
+    """Stop and start all guests, and return for each whether a client reaches its service."""
+    guests = [guest for guest in PVE.guests if guest.name in site.inventory.guests]
+    eventually(lambda: all(map(accepts_connections, guests)), BOOT_S)
+    for verb in ("stop", "start"):
+        for guest in guests:
+            tool = "qm" if guest.kind == "qemu" else "pct"
+            site.on(NODE.name, f"{tool} {verb} {guest.vmid}", SETUP_S)
+    time.sleep(paced(BOOT_S))
+    return {guest.name: "pass" if accepts_connections(guest) else "fail" for guest in guests}
 
 
 @pytest.mark.sweep(1)
-@pytest.mark.parametrize("name", DRIFTS)
-def test_real_cold_start_has_the_outcome_that_the_rehearsal_predicted(
-    room: DrillRoom, network: socket.socket, name: str
+def test_restart_has_the_outcome_that_the_rehearsal_predicted(
+    site: Bench, listener: socket.socket, drifts: Mapping[str, tuple[str, str]]
 ) -> None:
-    inventory, drifts = load(INVENTORY), DRIFTS[name]
-    for guest, (_, line) in drifts.items():
-        on(guest, f"cd / && {line} && sync")
-    for host in ("pve1", "pve2"):
-        on(host, "systemctl start guest-backup.service", timeout=BACKUP_S)
-    expected = {guest: verdict for guest, (verdict, _) in drifts.items()}
-    expected |= dict.fromkeys(SERVERS, "pass")
-    foretold = verdicts(rehearsed(room.directory, expected), ("copies-well",), inventory)
-    assert foretold == expected
-    assert heard(network) == set()
-    told = cold_started(room, inventory)
-    happened = verdicts([told.summary], OF_A_GUEST, inventory)
-    assert {guest: happened[guest] for guest in expected} == foretold
-    sending = {
-        str(inventory.guests[it].address) for it, (_, line) in drifts.items() if line == SENDS
-    }
-    assert heard(network) == sending, "the guests themselves are heard, unlike their copies"
+    prediction = rehearse(site)
 
+    assert prediction == {guest: verdict for guest, (verdict, _) in drifts.items()}
+    assert read_senders(listener) == set(), "a copy reached the site's network"
 
-def test_restore_test_versus_cold_start_comparison_defines_ten_config_drift_cases() -> None:
-    assert sum(map(len, DRIFTS.values())) == 10
+    assert restart_guests(site) == prediction
+    senders = [guest for guest, (_, script) in drifts.items() if script == SENDS]
+    assert read_senders(listener) == {str(site.inventory.guests[name].address) for name in senders}

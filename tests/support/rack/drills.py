@@ -9,14 +9,13 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from blackstart.loader.inventory import load
-from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.support.paths import ROOT
 from tests.support.rack.command import slowness
 
@@ -123,26 +122,12 @@ class DrillRoom:
                     os.killpg(harness.pid, signal.SIGKILL)
                 harness.wait(10)
 
-    def run(
-        self,
-        scenario: str,
-        node: str,
-        budgets: Mapping[str, str] | None = None,
-        *,
-        file: str | Path = "test_node_reboot.py",
-    ) -> Told:
-        """Run one scenario on one node, at most 900 s of a rack of usual speed.
-
-        Raises ``TimeoutExpired`` after that. ``budgets`` are shorter ones than the inventory's, by
-        the path of what they belong to (``guests/maas``), for what cannot come back: a broken
-        promise is known sooner then.
-        """
-        shorter = {f"{path}/budget": budget for path, budget in (budgets or {}).items()}
-        inventory = inventory_with_changes(self.inventory, shorter, self.directory)
+    def run(self, scenario: str, node: str, *, file: str | Path = "test_node_reboot.py") -> Told:
+        """Run one scenario on one node. Raises ``TimeoutExpired`` if it hangs."""
         results = self.directory / f"results-{next(self._turns)}"
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site
-        words = ["-k", f"{scenario}[{node}]", "--inventory", str(inventory), "--arm", site]
+        words = ["-k", f"{scenario}[{node}]", "--inventory", str(self.inventory), "--arm", site]
         words += ["--alluredir", str(results), "--drills", str(self.drills), *VERBOSE]
         done = subprocess.run(
             [sys.executable, "-m", "pytest", str(Path("scenarios") / file), *words],
