@@ -23,6 +23,8 @@ class UnreachableEndpoints:
     def __init__(self) -> None:
         self._down: Mapping[str, DriverError] = {}
         self._until: float | None = None
+        self.down_at_snapshot: Mapping[str, DriverError] = {}
+        """The endpoints that were down for the last snapshots, for the reads that complete them."""
 
     @contextmanager
     def marked_down(self, down: Mapping[str, DriverError]) -> Iterator[None]:

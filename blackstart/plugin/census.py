@@ -120,7 +120,6 @@ def read_cluster_views(
 ) -> tuple[Mapping[str, MachineClusterReport], Sequence[Cluster]]:
     """Read each machine's view of its clusters, from here or from a worker of ``--engine``."""
     from blackstart.observe.clusters.read import ClusterReportReader
-    from blackstart.observe.collect.snapshots import timed_out_hosts
 
     config = request.config
     if config.getoption("no_requests", False):
@@ -130,11 +129,11 @@ def read_cluster_views(
         with _explaining_missing_dask():
             from blackstart.plugin.engine import read_cluster_views_on_workers
         return read_cluster_views_on_workers(engine, inventory), ()
-    facts = request.getfixturevalue("facts")
+    request.getfixturevalue("facts")
     site = config.stash.get(READ_SITE, None)
     if site is None or getattr(site, "cluster_views", None) is None:
         return {}, ()
-    with site.reachability.marked_down(timed_out_hosts(facts)):
+    with site.reachability.marked_down(site.reachability.down_at_snapshot):
         return ClusterReportReader(inventory, site.runner).survey()
 
 

@@ -18,7 +18,6 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut, Unproven, Unreachable
 from blackstart.model.outages.subjects import host_batch_count
 from blackstart.model.results.cause import FindingRootCause
-from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.pace import paced, scaled_monotonic
 from blackstart.runtime.invocation import blackstart_command
@@ -69,7 +68,7 @@ def take_snapshots(
     at_once = min(site.inventory.probing.looks_at_once, len(looks))
     times = host_batch_count(site.inventory)
     end = scaled_monotonic() + WHOLE_S * times
-    away = find_silent_endpoints(site.greetings)
+    away = site.reachability.down_at_snapshot = find_silent_endpoints(site.greetings)
     if not away and at_once < len(looks):
         return gather(looks, workers=at_once, timeout_s=LOOK_S * times * len(looks) / at_once)
     # Waiting for an unreachable endpoint takes no processor time: another snapshot runs meanwhile.
@@ -103,15 +102,6 @@ def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverE
         name: _with_endpoint_cause(name, answer)
         for name, answer in answers.items()
         if isinstance(answer, Unreachable | TimedOut)
-    }
-
-
-def timed_out_hosts(facts: SiteFacts) -> Mapping[str, DriverError]:
-    """Return the error of each host whose first request timed out."""
-    return {
-        name: TimedOut(host.boot_id.error)
-        for name, host in facts.hosts.items()
-        if (cause := host.boot_id.because) and cause.name == name and cause.timed_out
     }
 
 

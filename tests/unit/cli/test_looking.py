@@ -53,7 +53,7 @@ def silent(address: str, port: int = 0) -> Iterator[int]:
         yield listening.getsockname()[1]
 
 
-def lab(sshd: server.Sshd, api_port: int, tmp_path: Path, at_once: int) -> Inventory:
+def lab(sshd: server.Sshd, api_port: int, tmp_path: Path, at_once: int, **guests) -> Inventory:
     """``well`` answers, ``hung`` takes connections and says nothing, and so does the API."""
     token = tmp_path / "token"
     token.write_text("look@pve!t1=5e3a9f10-0000-4000-8000-7c0ffee00001")
@@ -71,6 +71,7 @@ def lab(sshd: server.Sshd, api_port: int, tmp_path: Path, at_once: int) -> Inven
                 "well": {"address": "127.0.0.1"},
                 "hung": {"address": "127.0.0.2", "api": "proxmox"},
             },
+            "guests": guests,
             "proxmox": {"token": f"file:{token}", "port": api_port, "fingerprint": "ab" * 32},
             "probing": {"looks_at_once": at_once},
         }
@@ -113,18 +114,21 @@ def test_hosts_are_still_read_over_ssh_when_the_proxmox_api_refuses_connections(
     assert "refused" in found[READINESS].proxmox.online.error
 
 
+@pytest.mark.parametrize(("host", "address"), [("hung", "127.0.0.2"), ("guest", "127.0.0.3")])
 def test_cluster_survey_of_the_checks_does_not_wait_for_a_hung_host_again(
-    sshd: server.Sshd, tmp_path: Path
+    sshd: server.Sshd, tmp_path: Path, host: str, address: str
 ) -> None:
-    inventory = lab(sshd, server.free_port(), tmp_path, 1)
-    with silent("127.0.0.2", sshd.port), connect(inventory) as site:
+    guest = {"vmid": 100, "kind": "qemu", "node": "hung", "address": "127.0.0.3", "ssh": True}
+    guest["mac"] = "02:00:00:00:00:01"
+    inventory = lab(sshd, server.free_port(), tmp_path, 1, guest=guest)
+    with silent(address, sshd.port), connect(inventory) as site:
         config = SimpleNamespace(getoption=lambda *_: None, stash={READ_SITE: site})
         fixtures = {"facts": take_snapshots(site, [FACTS])[FACTS]}
         request = SimpleNamespace(config=config, getfixturevalue=fixtures.get)
 
         views, _ = read_cluster_views(request, inventory)
 
-    assert views["hung"].error == f"no answer within {GREET_S:.0f} s"
+    assert views[host].error == f"no answer within {GREET_S:.0f} s"
     assert not views["well"].error
 
 
