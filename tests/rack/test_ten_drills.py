@@ -197,7 +197,7 @@ def test_history_notifications_and_evidence_match_the_outcomes_of_ten_drills(pos
         assert time.monotonic() < until
         time.sleep(0.2)
     assert post.host.run("post", KILL_PYTEST, timeout_s=60).ok
-    titles = [re.sub(r"\d+m?\d*s", "TIME", title) for title in post.told(6)]
+    titles = [re.sub(r"\d[\d.m]*s", "TIME", title) for title in post.told(6)]
     # Where other programs had the processors meanwhile, these were slower, too.
     titles[:2] = [title.removesuffix(SLOW) for title in titles[:2]]
     usual = f"PASS lab: {DRILL}: everything recovered in TIME"
