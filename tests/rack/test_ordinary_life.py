@@ -224,6 +224,7 @@ def test_fault_is_reverted_when_the_disk_of_the_target_is_full(room: Room) -> No
     terminal = Terminal(room, "target-full")
     try:
         on(GUEST, "dd if=/dev/zero of=/var/film bs=1M; df /var | tail -1", timeout=300)
+        terminal.healed(within_s=ENDED_S)
         terminal.roll_back()
     finally:
         on(GUEST, "rm -f /var/film")
@@ -245,4 +246,5 @@ def test_fault_is_reverted_when_another_user_halts_the_drill(room: Room, shared:
     finally:
         assert "may run again" in say(resume)
     again = Terminal(room, "after-halt")
+    again.type(CTRL_C)
     again.roll_back()
