@@ -1,8 +1,8 @@
 """Power drills on real machines that have no BMC in their inventory, and ``hard-reset``.
 
 Each machine is behind a Shelly double on the loopback interface of the rack's network. The machines
-start when their power returns, as firmware with "Restore on AC Power Loss" does. All guests but the
-name server are stopped, because they would triple the time of each drill.
+start when their power returns, as firmware with "Restore on AC Power Loss" does. Only the guest
+with the name server runs, because Docker would lengthen each drill.
 """
 
 from __future__ import annotations
@@ -21,23 +21,26 @@ import pytest
 from ruamel.yaml import YAML
 
 from blackstart.drills.safety.open_faults import open_faults
-from blackstart.loader.inventory import load
 from blackstart.practice.rack import client, enter
-from blackstart.practice.rack.topology import PVE
+from blackstart.practice.rack.demo import drills
+from blackstart.practice.rack.topology import DEMO
 from tests.support.paths import ROOT
 from tests.support.rack.command import boot_id, eventually, on, reachable, slowness
-from tests.support.rack.drills import BOUND_S, COLOURING, INVENTORY
+from tests.support.rack.drills import BOUND_S, COLOURING
 from tests.support.servers.smart_plugs import ShellyGen2, declare, serving
 
 PASSWORD = "the password of the plugs"
-NODE, NAS, GUEST = "pve2", "nas1", "maas"
+INVENTORY = ROOT / drills.INVENTORY
+NODE, NAS, GUEST = "pve1", "nas1", "maas"
 SECTIONS = ("site", "rack", "domain", "probing", "ssh", "proxmox", "nodes", "mounts", "backups")
-NAMES = [machine.name for machine in PVE.machines]
+NAMES = [machine.name for machine in DEMO.machines]
 CONSENT = {"until": "2099-12-31"}
 BEGIN_S, BOOT_S = 240.0, 300.0
 WITH_TERMINAL = "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); " + (
     "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
 )
+
+pytestmark = [pytest.mark.topology("demo"), pytest.mark.sweep(3)]
 
 
 def set_mains(machine, is_on):
@@ -64,7 +67,7 @@ class Bench:
         document = {key: whole[key] for key in SECTIONS}
         document |= {"guests": {GUEST: whole["guests"][GUEST]}, "hold": "3s"}
         for name, node in document["nodes"].items():
-            del node["out_of_band"], node["ipmi"]
+            del node["out_of_band"]
             plug = declare(self.plugs[name], password="env:PLUG_PASSWORD")
             node["power_switch"] = switches.get(name, plug)
             faults = ("power-cut", "cold-start", "hard-reset")
@@ -112,7 +115,7 @@ class Bench:
     def assert_nothing_left(self):
         assert machines_off() == set()
         assert all(plug.is_on for plug in self.plugs.values())
-        assert open_faults(self.drills, PVE.site) == ()
+        assert open_faults(self.drills, DEMO.site) == ()
 
 
 @pytest.fixture
@@ -132,19 +135,14 @@ def bench(few_guests, tmp_path):
 
 @pytest.fixture(scope="module")
 def few_guests(pristine_again, inside):
-    scripts = dict.fromkeys(NAMES, "sync")
-    for name, guest in load(INVENTORY).guests.items():
-        if name != GUEST:
-            tool = "qm" if guest.kind == "qemu" else "pct"
-            stop = f"{tool} set {guest.vmid} --onboot 0 && {tool} stop {guest.vmid}"
-            scripts[guest.node] = f"{stop} && {scripts[guest.node]}"
-    with ThreadPoolExecutor() as pool:
-        list(pool.map(partial(on, timeout=BOOT_S), scripts, scripts.values()))
+    (vmid,) = (guest.vmid for guest in DEMO.guests if guest.name != GUEST)
+    on(NODE, f"qm set {vmid} --onboot 0 && qm stop {vmid} && sync", timeout=BOOT_S)
+    on(NAS, "sync")
 
 
 def test_power_cut_drill_passes_and_the_plug_restores_power_if_blackstart_is_killed(bench):
     assert bench.cut(NODE, "--attended") == 0
-    assert "the timer of the Shelly plug of pve2" in bench.proof
+    assert "the timer of the Shelly plug of pve1" in bench.proof
     bench.assert_nothing_left()
 
     before = boot_id(NODE)
@@ -156,7 +154,7 @@ def test_power_cut_drill_passes_and_the_plug_restores_power_if_blackstart_is_kil
     eventually(partial(reachable, NODE), BOOT_S)
     assert boot_id(NODE) != before
     assert not any("on=true" in request for request in bench.plugs[NODE].requests[requests:])
-    assert len(open_faults(bench.drills, PVE.site)) == 1
+    assert len(open_faults(bench.drills, DEMO.site)) == 1
     assert bench.run("recover") == 0
     bench.assert_nothing_left()
 
