@@ -8,12 +8,13 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from tenacity import RetryError
 
 from blackstart.practice.rack import record
 from blackstart.practice.rack.demo.drills import MEMORY, QUICK_INVENTORY
 from blackstart.runtime.shipped import shipped_argument
 from tests.support.paths import ROOT
-from tests.support.rack.command import COLD_S, rack
+from tests.support.rack.command import COLD_S, eventually, rack
 
 BLACKSTART = [sys.executable, "-m", "blackstart"]
 
@@ -36,6 +37,9 @@ def read_computer():
 def computer_is_unchanged():
     before = read_computer()
     yield
+    # The first process of a killed container keeps its namespace until init reaps it.
+    with suppress(RetryError):
+        eventually(lambda: read_computer() == before, within=10)
     after = read_computer()
     rack("down")
     assert {key: after.get(key) for key in before if after.get(key) != before[key]} == {}
