@@ -62,7 +62,7 @@ FIXES = {
 }
 """How a person carries out each sentence of a fix."""
 
-pytestmark = pytest.mark.timeout(3 * BOUND_S)
+pytestmark = [pytest.mark.timeout(3 * BOUND_S), pytest.mark.sweep(2)]
 
 
 @dataclass(frozen=True)
@@ -145,7 +145,6 @@ def played(site, history, lost):
     return [line.removeprefix("inspect: ") for line in lines if line.startswith("inspect: ")]
 
 
-@pytest.mark.sweep(1)
 @pytest.mark.parametrize("name", FLAWS)
 def test_power_forecast_predicts_which_hosts_stay_off_and_its_fix_works(flawed, name):
     flaw = FLAWS[name]
@@ -167,7 +166,6 @@ SMALL_BATTERY = Flaw(
 )
 
 
-@pytest.mark.sweep(1)
 @pytest.mark.parametrize("moment", ["early", "before", "start", "middle", "end", "after"])
 def test_hosts_fail_to_power_on_only_if_the_outage_length_is_in_the_predicted_unsafe_range(
     flawed, moment
