@@ -173,8 +173,6 @@ def inventory_with_changes(
 READY = "/usr/lib/blackstart-rack/ready"
 RESET_S, LOGIN_S, VERIFY_S, DRILL_S = 180.0, 30.0, 660.0, 1800.0
 PAUSE_S = 3.0
-ADDED = frozenset({"number", "blocks_boot", "accepted"})
-"""Fields that the decision's document adds to a finding."""
 SAID = 600
 REPLAYED = "this drill demonstrates the effect of the deliberate misconfiguration"
 
@@ -293,9 +291,10 @@ class RackReplayEnvironment:
 
 def parse_verify_result(document: Mapping[str, Any]) -> ReplayVerifyResult:
     """Parse the output of ``verify --json``. Raises ``pydantic.ValidationError``."""
+    fields = Finding.model_fields.keys()  # the output adds others, such as the fix's label
     found = [
         (
-            Finding.model_validate({key: it[key] for key in it.keys() - ADDED}),
+            Finding.model_validate({key: it[key] for key in it.keys() & fields}),
             "accepted" in it,
         )
         for it in document["findings"]

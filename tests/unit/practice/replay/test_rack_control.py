@@ -20,6 +20,7 @@ from blackstart.practice.replay.rack_control import (
     parse_drill_summary,
     parse_verify_result,
 )
+from blackstart.reports.verify import _finding_to_json
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import BOOTS, EFI, RACK, document, finding
 
@@ -203,6 +204,14 @@ def test_what_the_owner_accepts_is_not_wrong() -> None:
     assert (seen.wrong, seen.accepted, seen.good) == ((), (EFI,), ())
     held = parse_verify_result(decision(verdict="pass"))
     assert (held.wrong, held.accepted, held.good) == ((), (), (EFI,))
+
+
+def test_finding_with_a_fix_is_parsed_as_verify_writes_it() -> None:
+    failure = finding(EFI).model_copy(update={"fix": "add an EFI disk"})
+
+    result = parse_verify_result({"decision": "no-go", "findings": [_finding_to_json(1, failure)]})
+
+    assert result.wrong == (failure,)
 
 
 @pytest.mark.extended
