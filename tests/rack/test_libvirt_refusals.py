@@ -140,6 +140,6 @@ def test_reboot_drill_fails_and_reports_exactly_the_guests_that_libvirt_refuses_
     print(on(HOST, "journalctl -b -u libvirtd -o cat | grep -i autostart || :"))
     refused = {name for name, drift in DRIFTS.items() if drift.check}
     assert {*on(HOST, f"{LXC.virsh} list --inactive --name").split()} == refused
-    lost = [it["path"] for it in told.summary["differences"] if it["path"].startswith("undeclared")]
-    assert {*re.findall(r"x-\w+", " ".join(lost))} == refused
+    lost = {item.get("path") for item in told.summary["invariants"] if item["verdict"] == "fail"}
+    assert {name for name in DRIFTS if f"hosts/{HOST}/guests/{name}" in lost} == refused
     assert told.summary["verdict"] == "fail"
