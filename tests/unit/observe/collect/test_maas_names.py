@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.invariants import default_invariants, names_resolve
+from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.time import Deadline, poll_until
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.network.maas_names import MAX_LASTING_NAMES, lookups_of, sample_maas_names
@@ -63,6 +64,7 @@ def test_sample_is_bounded_and_omits_names_that_the_api_has_shortened():
 def test_only_the_snapshot_for_checks_queries_the_names(for_checks, count):
     collecting = drivers(probing={"looks_at_once": 1})
     vars(collecting).update(facts=facts, readiness=None, host_boots=dict, greetings={})
+    collecting.reachability = UnreachableEndpoints()
     lookups = lookups_of(take_snapshots(collecting, for_checks=for_checks)[FACTS].maas)
     assert len(lookups.resolved if lookups else ()) == len(collecting.queries) == count
 
