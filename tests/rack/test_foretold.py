@@ -136,6 +136,7 @@ def restart_guests(site: Bench) -> dict[str, str]:
         for guest in guests:
             tool = "qm" if guest.kind == "qemu" else "pct"
             site.on(NODE.name, f"{tool} {verb} {guest.vmid}", SETUP_S)
+    # A broken guest never signals anything, so all guests get the full time that their copies had.
     time.sleep(paced(BOOT_S))
     return {guest.name: "pass" if accepts_connections(guest) else "fail" for guest in guests}
 
