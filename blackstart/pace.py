@@ -9,7 +9,8 @@ normal timeouts: the runners, the script sections and ``gather`` multiply them b
 threads while its fault is active.
 
 A measured factor does not apply to recovery budgets, ``hold``, ``settle``, ``probing.timeout`` or
-``blackstart recover``. While no fault is active, ``blackstart halt`` takes effect only after the
+``blackstart recover``. A probe that runs a command keeps its host's factor during the fault, for
+the command's round trip. While no fault is active, ``blackstart halt`` takes effect only after the
 current read, which the factor can prolong.
 """
 

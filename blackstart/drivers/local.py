@@ -43,6 +43,10 @@ class LocalCommandRunner:
             return self._run_as_user(host, command, timeout_s, stdin)
         return self.sudo.run(partial(self._run_as_user, host), host, command, timeout_s, stdin)
 
+    def without_sudo(self) -> LocalCommandRunner:
+        """Return a runner that runs every command as the user who has logged in."""
+        return LocalCommandRunner(self.here, without_sudo(self.others))
+
     def privilege(self, host: str, *, timeout_s: float) -> RootAccessMode:
         """Return how this process becomes root."""
         if self.sudo is None:
@@ -78,3 +82,9 @@ class LocalCommandRunner:
         """Drop the connection to a remote host; this machine has none to drop."""
         if host not in self.here:
             self.others.forget(host)
+
+
+def without_sudo(runner: CommandRunner) -> CommandRunner:
+    """Return a runner that does not use sudo, on the same connections."""
+    create = getattr(runner, "without_sudo", None)
+    return create() if create else runner

@@ -13,6 +13,7 @@ import socket
 import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
+from copy import copy
 from dataclasses import replace
 from functools import partial
 
@@ -58,10 +59,19 @@ class SshRunner:
         self._closed = frozenset(closed)
         self._reachability = reachability or UnreachableEndpoints()
         self._groups: dict[str, SshRunner] = {}
+        self._may_use_sudo = True
 
     def clone(self) -> SshRunner:
         """Return a runner for the same hosts that shares no connection with this one."""
         return SshRunner(self._targets, self._closed)
+
+    def without_sudo(self) -> SshRunner:
+        """Return a runner on the same connections, whose ``run`` stays the login's user."""
+        if all(target.sudo is None for target in self._targets.values()):
+            return self
+        runner = copy(self)
+        runner._may_use_sudo = False
+        return runner
 
     def _new_link(self, host: str, target: SshTarget) -> SharedSshConnection:
         """Create a link. Hosts behind the same jump host share one connection to it."""
@@ -87,7 +97,7 @@ class SshRunner:
         """
         link = self._link_for(host)
         timeout_s *= timeout_factor(host)
-        if link.target.sudo is None:
+        if link.target.sudo is None or not self._may_use_sudo:
             return self._run_as_user(link, command, timeout_s, stdin)
         return link.target.sudo.run(
             partial(self._run_as_user, link), host, command, timeout_s, stdin

@@ -124,7 +124,7 @@ def report_missing_icmp(inventory: Inventory) -> tuple[ConnectivityResult, ...]:
     hosts = [name for name in inventory.nodes if not can_probe_over_ssh(inventory, name)]
     if hosts and not shutil.which("ping"):
         return (misconfigured_result("icmp", f"{problem}, so drills cannot probe {hosts[0]}", fix),)
-    return (reachable_result("icmp", f"{problem}, so drills use ssh or ping; to allow it: {fix}"),)
+    return (reachable_result("icmp", f"{problem}, so drills use ping or ssh; to allow it: {fix}"),)
 
 
 def dhcp_interfaces(inventory: Inventory) -> tuple[str, ...]:

@@ -1,17 +1,17 @@
-"""Probes for hosts behind a jump host, which ICMP and direct connections do not reach."""
+"""Probes that run a command or use a jump host, where ICMP sockets do not reach a host."""
 
 from __future__ import annotations
 
-import asyncio
 import math
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.ssh.link import ForwardingRefused
 from blackstart.errors import DriverError, ProbeBroken, TimedOut, Unreachable
 from blackstart.observe.probes.base import ProbeResult
+from blackstart.observe.probes.request_thread import RequestThread
 from blackstart.pace import paced
 
 MAX_RATE_HZ = 1.0
@@ -19,6 +19,9 @@ LOGIN_S = paced(15.0)
 """The time for a new connection, even if the result is late; a booting host is slow."""
 ROUND_TRIP_S = paced(3.0)
 _NOT_FOUND = 127
+_NOT_PERMITTED = re.compile(
+    r"socket: .*not permitted|permission denied \(are you root", re.IGNORECASE
+)
 
 
 @dataclass(slots=True)
@@ -31,24 +34,48 @@ class BlockingProbe:
     request: Callable[[], ProbeResult]
     timeout_s: float
     max_rate_hz: float | None = MAX_RATE_HZ
-    _thread: ThreadPoolExecutor = field(init=False)
+    _thread: RequestThread = field(init=False)
 
     def __post_init__(self) -> None:
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+        self._thread = RequestThread(self.name, self._send)
 
     async def probe_once(self) -> ProbeResult:
-        """Send one request. Raises ``ProbeBroken`` if the jump host does not forward it."""
+        """Take one sample. Raises ``ProbeBroken`` if the jump host does not forward it."""
         try:
-            async with asyncio.timeout(self.timeout_s):
-                return await asyncio.get_running_loop().run_in_executor(self._thread, self.request)
+            return await self._thread.sample(self.timeout_s)
         except TimeoutError:
             return ProbeResult(False, f"no answer within {self.timeout_s:g} s")
+
+    def _send(self) -> ProbeResult:
+        try:
+            return self.request()
         except (DriverError, OSError) as error:
             return failure_from_tunnel(error)
 
     async def close(self) -> None:
-        """Drop waiting requests; a running one ends by its own timeout."""
-        self._thread.shutdown(wait=False, cancel_futures=True)
+        """Release the thread."""
+        self._thread.close()
+
+
+@dataclass(slots=True)
+class FirstWorkingRequest:
+    """Tries several ways to reach a host, and keeps to the first one that succeeds."""
+
+    requests: Sequence[Callable[[], ProbeResult]]
+
+    def __call__(self) -> ProbeResult:
+        """Send the request. If no way succeeds, the result or error is that of the last."""
+        for request in self.requests:
+            try:
+                result = request()
+            except (DriverError, ProbeBroken):
+                if request is self.requests[-1]:
+                    raise
+                continue
+            if result.ok:
+                self.requests = (request,)
+                break
+        return result
 
 
 def failure_from_tunnel(error: Exception) -> ProbeResult:
@@ -73,6 +100,8 @@ def ping_from(runner: CommandRunner, node: str, address: str, timeout_s: float) 
         raise ProbeBroken(
             f"{node} needs ping to probe its guests, but the package iputils-ping is missing"
         )
+    if not result.ok and _NOT_PERMITTED.search(result.stderr):
+        raise ProbeBroken(f"the user on {node} may not run ping")
     return ProbeResult(result.ok, "" if result.ok else f"no reply to a ping from {node}")
 
 

@@ -6,9 +6,8 @@ each mount has at most one pending request, and all mounts of a host share a rat
 
 from __future__ import annotations
 
-import asyncio
 import math
-from concurrent.futures import ThreadPoolExecutor
+import shlex
 from dataclasses import dataclass, field
 from time import monotonic
 
@@ -22,6 +21,7 @@ from blackstart.model.hosts.mount_probe import (
     parse_mount_probe,
 )
 from blackstart.observe.probes.base import ProbeResult
+from blackstart.observe.probes.request_thread import RequestThread
 from blackstart.pace import paced
 
 MAX_QUESTIONS_HZ = 1.0
@@ -38,7 +38,10 @@ Giving up earlier would keep other clients from logging in to a host that is boo
 
 @dataclass(slots=True)
 class MountProbe:
-    """A probe of whether the mount at ``path`` on ``host`` responds within ``bound_s`` seconds."""
+    """A probe of whether the mount at ``path`` on ``host`` responds within ``bound_s`` seconds.
+
+    It prefers ``user_runner``, which runs no sudo, if that user may enter the mount point.
+    """
 
     name: str
     subject: str
@@ -48,25 +51,23 @@ class MountProbe:
     bound_s: int
     max_rate_hz: float | None = MAX_QUESTIONS_HZ
     kind: str = "mount"
-    # A single thread, so that a new request waits for the pending one.
-    _thread: ThreadPoolExecutor = field(init=False)
+    user_runner: CommandRunner | None = None
+    round_trip_s: float = ROUND_TRIP_S
+    _thread: RequestThread = field(init=False)
     _paused_until: float = field(default=-math.inf, init=False)
 
     def __post_init__(self) -> None:
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix=self.name)
+        self._thread = RequestThread(self.name, self._test_mount)
 
     @property
     def timeout_s(self) -> float:
         """Return the timeout of the command on the host, plus one round trip."""
-        return self.bound_s + ROUND_TRIP_S
+        return self.bound_s + self.round_trip_s
 
     async def probe_once(self) -> ProbeResult:
         """Test the mount once. Raises ``ProbeBroken`` if the host lacks a required program."""
         try:
-            async with asyncio.timeout(self.timeout_s):
-                return await asyncio.get_running_loop().run_in_executor(
-                    self._thread, self._test_mount
-                )
+            return await self._thread.sample(self.timeout_s)
         except TimeoutError:
             return ProbeResult(False, f"{self.host}: no answer within {self.timeout_s:g} s")
 
@@ -75,6 +76,7 @@ class MountProbe:
             return ProbeResult(False, AUTOMOUNT_FAILED)
         line = mount_probe_command(self.path, self.bound_s)
         try:
+            self._choose_runner()
             result = self.runner.run(self.host, line, timeout_s=self.bound_s + LOGIN_S)
         except (Unreachable, TimedOut) as error:
             return ProbeResult(False, str(error))
@@ -90,6 +92,13 @@ class MountProbe:
             self._paused_until = monotonic() + AUTOMOUNT_RETRY_S
         return ProbeResult(seen.state is MountState.ANSWERS, seen.detail)
 
+    def _choose_runner(self) -> None:
+        if self.user_runner is not None and self.user_runner is not self.runner:
+            command = f"timeout -s KILL {self.bound_s} test -x {shlex.quote(self.path)}"
+            if self.user_runner.run(self.host, command, timeout_s=self.bound_s + LOGIN_S).ok:
+                self.runner = self.user_runner
+            self.user_runner = None
+
     async def close(self) -> None:
-        """Drop waiting requests; a running one ends by its own timeout."""
-        self._thread.shutdown(wait=False, cancel_futures=True)
+        """Release the thread."""
+        self._thread.close()

@@ -14,21 +14,22 @@ from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import DhcpSocketAddresses
-from blackstart.drivers.local import LocalCommandRunner
+from blackstart.drivers.local import LocalCommandRunner, without_sudo
 from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.network.maas_health import without_probed_services
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.observe.probes import icmp, jump, maas
-from blackstart.observe.probes.base import Probe
+from blackstart.observe.probes import icmp, jump, maas, mount
+from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
 from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
 from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
 from blackstart.observe.probes.tcp import TcpProbe
+from blackstart.pace import timeout_factor
 
 THIS_COMPUTER = "this computer"
 ResolvePath = Callable[[str], Path]
@@ -61,7 +62,7 @@ def probes_for(
 def host_probes(
     inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
 ) -> Iterator[Probe]:
-    """Yield the probe of each node and running guest: a ping if possible, or else a login."""
+    """Yield the probe of each node and running guest: a ping if that works, or else a login."""
     sockets, may_ping = IcmpEchoSocket(), icmp.may_ping()
     timeout_s = inventory.probing.timeout
     hosts = [(subject("node", name), name, it.address) for name, it in inventory.nodes.items()]
@@ -69,28 +70,29 @@ def host_probes(
     hosts += [
         (subject("guest", name), name, it.address) for name, it in guests.items() if it.running
     ]
+    user_runner = without_sudo(runner)
     for full_name, name, address in hosts:
-        # A host behind a forwarded local port: a ping would be answered by this computer.
-        is_forwarded = address.is_loopback and inventory.ssh_of(name) is not None
-        needs_ssh = not may_ping and can_probe_over_ssh(inventory, name)
-        if not may_ping and not needs_ssh and shutil.which("ping"):
-            # The program has the privilege that this process lacks.
+        has_login = inventory.ssh_of(name) is not None
+        # Behind a forwarded local port, a ping would be answered by this computer.
+        is_direct = str(address) not in tunnels and not (address.is_loopback and has_login)
+        ping = partial(jump.ping_from, address=str(address), timeout_s=timeout_s)
+        requests: list[Callable[[], ProbeResult]] = []
+        if is_direct and shutil.which("ping"):  # it has the privilege that this process may lack
             local = LocalCommandRunner((THIS_COMPUTER,), runner)
-            ping = partial(jump.ping_from, local, THIS_COMPUTER, str(address), timeout_s)
-            yield BlockingProbe(
-                f"icmp {name}", full_name, "icmp", ping, timeout_s + jump.ROUND_TRIP_S
-            )
-            continue
-        if str(address) not in tunnels and not is_forwarded and not needs_ssh:
+            requests.append(partial(ping, local, THIS_COMPUTER))
+        kind = "ssh" if has_login and not requests else "icmp"
+        if has_login:
+            requests.append(partial(jump.run_true, user_runner, name))
+        elif can_probe_over_ssh(inventory, name):
+            requests.append(partial(ping, user_runner, guests[name].node))
+            if user_runner is not runner:  # only root may ping on some nodes
+                requests.append(partial(ping, runner, guests[name].node))
+        if (is_direct and may_ping) or not requests:
             yield IcmpProbe(f"icmp {name}", full_name, str(address), timeout_s, sockets)
-            continue
-        kind, request = "ssh", partial(jump.run_true, runner, name)
-        if inventory.ssh_of(name) is None:
-            node = guests[name].node
-            kind, request = "icmp", partial(jump.ping_from, runner, node, str(address), timeout_s)
-        yield BlockingProbe(
-            f"{kind} {name}", full_name, kind, request, timeout_s + jump.ROUND_TRIP_S
-        )
+        else:
+            request = jump.FirstWorkingRequest(requests)
+            total_s = timeout_s + jump.ROUND_TRIP_S * timeout_factor(name)
+            yield BlockingProbe(f"{kind} {name}", full_name, kind, request, total_s)
 
 
 def can_probe_over_ssh(inventory: Inventory, host: str) -> bool:
@@ -139,7 +141,7 @@ def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[MaasRackContro
         lambda: without_probed_services(inventory, read()),
         partial(tolerates, inventory, time.time()),
     )
-    timeout_s = max(maas.TIMEOUT_S, inventory.probing.timeout)
+    timeout_s = max(maas.TIMEOUT_S * timeout_factor(), inventory.probing.timeout)
     return BlockingProbe("maas api", MAAS_API, "maas", request, timeout_s, maas.MAX_REQUESTS_HZ)
 
 
@@ -175,16 +177,18 @@ def _service_probes(
 def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
     mounts = mounts_to_probe(inventory)
     rate_hz = RACK_QUESTIONS_HZ if inventory.rack else MAX_QUESTIONS_HZ
-    shared_by = Counter(mount.host for mount in mounts.values())
-    for name, mount in mounts.items():
+    shared_by = Counter(declared.host for declared in mounts.values())
+    for name, declared in mounts.items():
         yield MountProbe(
             f"mount {name}",
             subject("mount", name),
             runner,
-            mount.host,
-            mount.path,
+            declared.host,
+            declared.path,
             bound_s=math.ceil(inventory.probing.timeout),
-            max_rate_hz=rate_hz / shared_by[mount.host],
+            max_rate_hz=rate_hz / shared_by[declared.host],
+            user_runner=without_sudo(runner),
+            round_trip_s=mount.ROUND_TRIP_S * timeout_factor(declared.host),
         )
 
 
