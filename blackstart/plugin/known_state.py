@@ -28,7 +28,7 @@ from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.pace import paced
 from blackstart.plugin.display import DISPLAY
 from blackstart.plugin.results import RESULTS
-from blackstart.reports.drill.key_points import unrecovered_subjects
+from blackstart.reports.drill.recovery_times import unrecovered_subjects
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.drill_runs import read_summary
 from blackstart.reports.findings.store import has_record
@@ -167,7 +167,7 @@ def remaining_damage(summary: DrillSummary) -> list[str]:
     if summary.marks.recovered_at is not None:
         failed = [failure for failure in failed if failure.name in _OF_FINAL_STATE]
     causes = [f"{failure.target}: {failure.reason.partition('; ')[0]}" for failure in failed]
-    return causes or sorted(name.partition("/")[2] for name in unrecovered_subjects(summary))
+    return causes or sorted(name.partition("/")[2] for name in unrecovered_subjects(summary.probes))
 
 
 def _note_damage(config: pytest.Config, directories: Iterable[Path]) -> None:

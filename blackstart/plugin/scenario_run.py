@@ -194,6 +194,8 @@ class ScenarioRun:
             if len(self.result.drills) > 1:
                 yield "target", ",".join(drill.targets)
             attempt = _read_attempt(drill.log.directory)
+            if attempt is not None and attempt.verdict is not Verdict.PASS:
+                yield "reason", attempt.reason
             if attempt is not None and attempt.recovery_s is not None:
                 yield "recovery_s", attempt.recovery_s
                 yield "budget_s", attempt.applied_budget_s

@@ -11,6 +11,7 @@ from typing import Literal
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.errors import Refusal, ScenarioError, Unproven, describe_error, scenario_error
+from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 
 CAUGHT = (
@@ -143,6 +144,7 @@ def raise_unless_passed(judgements: tuple[Judgement, ...]) -> None:
     """Raise ``DrillFailed`` or ``DrillUnproven``, listing every judgement that did not pass."""
     verdict = worst(result.verdict for result in judgements)
     problems = [result for result in judgements if result.verdict is not Verdict.PASS]
+    problems.sort(key=lambda result: (result.verdict is not verdict, is_symptom(result)))
     text = "\n".join(
         f"{result.verdict.upper()} {result.name} [{result.target}]: {result.reason}"
         for result in problems

@@ -111,6 +111,7 @@ def begin_entry(
         "unattended": options.unattended,
         "unwatched": not (options.watched or options.unattended),
         "inventory": inventory_file(),
+        "waived": dict(options.waive),
     }
     if SLOWNESS > 1:
         is_rack = kind is SiteKind.REAL and inventory.rack is not None

@@ -186,7 +186,7 @@ def write_result(directory: Path, results: Path) -> None:
     result.description = annotations.description
     result.descriptionHtml = annotations.description_html
     if summary.verdict is not Verdict.PASS:
-        causes = list_causes(summary) if summary.verdict is Verdict.FAIL else ()
+        causes = list_causes(recorded, summary) if summary.verdict is Verdict.FAIL else ()
         result.statusDetails = StatusDetails(message="\n".join(causes) or summary.reason)
     # Drills of earlier versions have only the ID of their parameters.
     default = {"node": represent(parameter)} if parameter else {}

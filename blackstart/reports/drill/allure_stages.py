@@ -10,8 +10,9 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.observe.suites.model import SuiteTestOutcome
 from blackstart.reports.drill.directory import RecordedDrill
-from blackstart.reports.drill.key_points import key_points_of, unrecovered_subjects
+from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.questions import rows_of_drill
+from blackstart.reports.drill.recovery_times import unrecovered_subjects
 from blackstart.reports.drill.summary import DrillSummary
 
 GUARDS, FAULT, UNDO, RECOVERY, ASSERTIONS = "guards", "fault", "undo", "recovery", "assertions"
@@ -136,7 +137,7 @@ def _describe_entry(entry: DrillJournalEntry) -> Iterator[AllureStep]:
 
 def _describe_recovery(stage: AllureStep, recorded: RecordedDrill, summary: DrillSummary) -> None:
     """Add the rows of the verdict to the stage, and the recovery time if all of them passed."""
-    if unrecovered_subjects(summary):
+    if unrecovered_subjects(summary.probes):
         stage.verdict = summary.verdict
     rows = rows_of_drill(recorded, summary)
     _add_results(stage, [AllureStep(str(row), row.verdict) for row in rows])

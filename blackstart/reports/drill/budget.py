@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import NamedTuple
 
+from blackstart.drills.safety.journal import ParsedDrillJournal
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import VARIABLE
+from blackstart.reports.drill.directory import affected_subjects
 from blackstart.reports.drill.summary import DrillSummary
 
 
@@ -47,27 +49,17 @@ class TimeBudget(NamedTuple):
 
 
 def applied_budget(
-    summary: DrillSummary, subjects: Iterable[ProbeTargetTreeNode], took_s: float | None
+    summary: DrillSummary, journal: ParsedDrillJournal, took_s: float | None
 ) -> TimeBudget:
-    """Return the budget after which the drill stopped waiting, or would have stopped.
+    """Return the longest budget of the subjects that the drill's faults were planned to affect.
 
-    That is the longest budget of what stayed down, or else of what went down, unless the
-    scenario's is shorter, or the drill passed although its recovery time ``took_s`` was longer.
+    The scenario's applies instead if it is shorter, or if the drill passed although its recovery
+    time ``took_s`` was longer.
     """
-    declared = {subject.name: _budget_of(subject) for subject in subjects}
-    outages = [
-        (probe.recovered_at is None, declared[probe.subject])
-        for probe in summary.probes
-        if probe.outage is not None and probe.distrusted is None and probe.subject in declared
-    ]
-    outages += [
-        (host.recovery_s is None, declared[name])
-        for host in summary.services
-        for name in (f"node/{host.host}", f"guest/{host.host}")
-        if host.services and name in declared
-    ]
-    if outages and not summary.twin:
-        _, longest = max(outages)
+    plans = (entry.data["plan"] for entry in journal.of(PLANNED))
+    subjects = affected_subjects(journal, plans)
+    if subjects and not summary.twin:
+        longest = _budget_of(max(subjects, key=lambda subject: subject.budget_s))
         was_waived = summary.verdict is Verdict.PASS and (took_s or 0.0) > longest.seconds
         if longest.seconds < summary.budget_s and not was_waived:
             return longest._replace(slowness=summary.slowness if summary.scaled_inventory else 1.0)

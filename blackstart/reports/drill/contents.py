@@ -220,9 +220,9 @@ def _load_drill(
     except READ_ERRORS as error:
         verdict = worst([Verdict.UNPROVEN, *([test.verdict] if test else [])])
         return ReportedDrill(directory, verdict, f"the drill's files cannot be read: {error}")
-    reason = summary.reason if summary.verdict is Verdict.PASS else gist.cause
-    if summary.open_faults:
-        reason = f"{gist.cause}: {summary.reason}"
+    reason = gist.cause
+    if summary.verdict is Verdict.PASS and not summary.open_faults:
+        reason = summary.reason
     test = test if summary.format == 1 else None
     verdict = worst([summary.verdict, *([test.verdict] if test else [])])
     if test is not None and verdict is not summary.verdict:
@@ -234,7 +234,7 @@ def _load_drill(
         summary=summary,
         gist=gist,
         took_s=took_s,
-        budget=applied_budget(summary, recorded.subjects, took_s),
+        budget=applied_budget(summary, recorded.journal, took_s),
         marks=recorded.verdict_qualifiers,
         timeline=timeline_of(recorded, summary),
         hold_note=hold_note(recorded, summary),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
@@ -195,6 +195,22 @@ def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:
         return _SUBJECTS.validate_python(begin.data.get("subjects", []))
     except (JournalError, IndexError, ValidationError):
         return ()
+
+
+def affected_subjects(
+    journal: ParsedDrillJournal, plans: Iterable[Mapping[str, Any]]
+) -> list[ProbeTargetTreeNode]:
+    """Return the subjects in the blast radius of journalled plans, and those that run on them."""
+    subjects = _SUBJECTS.validate_python(journal.entries[0].data.get("subjects", []))
+    radius = {name for plan in plans for name in (plan["target"], *plan.get("blast_radius", ()))}
+    names = radius | {f"{kind}/{name}" for kind in ("node", "guest") for name in radius}
+    # A node's guests are in the radius if the fault affects them.
+    return [
+        subject
+        for subject in subjects
+        if subject.name in names
+        or (subject.under in names and not subject.name.startswith("guest/"))
+    ]
 
 
 def service_logs(directory: Path) -> dict[str, Path]:

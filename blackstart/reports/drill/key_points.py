@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
@@ -17,8 +16,10 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
 from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
+from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import RecordedDrill
+from blackstart.reports.drill.follow_ups import describe_follow_ups, read_follow_ups
 from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
@@ -47,7 +48,7 @@ class DrillHighlights:
 def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighlights:
     """Return the key points of a drill."""
     took_s = recovery_s(recorded, summary)
-    budget = applied_budget(summary, recorded.subjects, took_s)
+    budget = applied_budget(summary, recorded.journal, took_s)
     if took_s is not None and summary.twin:
         recovery = (
             f"not measured: the twins took {format_duration(took_s)}, and no budget applies to them"
@@ -62,6 +63,7 @@ def key_points_of(recorded: RecordedDrill, summary: DrillSummary) -> DrillHighli
             recovery += f"; the last was {last}"
     else:
         recovery = f"not measured: {explain_missing_time(summary)} ({budget})"
+    recovery = "; ".join((recovery, *follow_up_times(recorded, summary)))
     share = None if took_s is None or summary.twin else took_s / budget.seconds
     return DrillHighlights(
         explain_verdict(recorded, summary), recovery, share, tuple(_next_steps(recorded, summary))
@@ -153,19 +155,24 @@ def recovery_s(recorded: RecordedDrill, summary: DrillSummary) -> float | None:
     comeback = recovery_times_of(summary, recorded.directory)
     if comeback is not None:
         return max(comeback.back_s.values())
+    if follow_up_times(recorded, summary):  # the first fault caused no outage
+        return None
     is_measured = any(host.services for host in summary.services) or any(
         probe.outage is not None and probe.distrusted is None for probe in summary.probes
     )
     return marks.recovered_at - marks.injected_at if is_measured else None
 
 
-def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
-    """Explain a drill's verdict in one phrase.
+def follow_up_times(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
+    """Describe the recovery from each follow-up fault; the timing of twins means nothing."""
+    follow_ups = () if summary.twin else read_follow_ups(recorded.journal)
+    return [*describe_follow_ups(follow_ups, summary.probes)]
 
-    If several things did not recover, it names only those that the others run on.
-    """
+
+def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
+    """Return the reason of a verdict, after any open fault; for a pass, the recovery time."""
     if summary.open_faults:
-        return f"NOT REVERTED: {', '.join(summary.open_faults)}"
+        return f"NOT REVERTED: {', '.join(summary.open_faults)}: {summary.reason}"
     if summary.verdict is Verdict.PASS:
         took_s = None if summary.twin else recovery_s(recorded, summary)
         text = "everything recovered"
@@ -175,14 +182,7 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
             text += f"; no recovery time, because {explain_missing_time(summary)}"
         permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
         return "; ".join((text, *permitted))
-    gone = unrecovered_subjects(summary)
-    under = {subject.name: subject.under for subject in recorded.subjects}
-    roots = sorted(name for name in gone if not _runs_on_failed_host(name, gone, under))
-    if not roots:
-        return summary.reason
-    named = join_first((name.partition("/")[2] for name in roots), MOST)
-    behind = len(gone) - len(roots)
-    return f"did not recover: {named}" + f" (dependents also down: {behind})" * bool(behind)
+    return summary.reason
 
 
 def describe_still_down(recorded: RecordedDrill) -> str:
@@ -191,25 +191,10 @@ def describe_still_down(recorded: RecordedDrill) -> str:
     return names and f"; still down: {names}"
 
 
-def unrecovered_subjects(summary: DrillSummary) -> frozenset[str]:
-    """Return the probed subjects that went down and had not recovered when the drill ended."""
-    return frozenset(
-        item.subject
-        for item in summary.probes
-        if item.distrusted is None and item.outage is not None and item.recovered_at is None
-    )
-
-
-def _runs_on_failed_host(name: str, gone: Collection[str], under: dict[str, str | None]) -> bool:
-    """Return whether a subject runs, directly or indirectly, on one of those that are ``gone``."""
-    carrier = under.get(name)
-    return carrier is not None and (carrier in gone or _runs_on_failed_host(carrier, gone, under))
-
-
-def list_causes(summary: DrillSummary) -> list[str]:
-    """Return each result behind a drill's verdict, without those that only sum up others."""
+def list_causes(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
+    """Return each result behind a drill's verdict with its fix, beginning with its reason."""
     results = summary.judgements_with(summary.verdict)
-    causes = [item for item in results if not is_symptom(item)] or results
+    causes = root_causes_first(results, recorded.subjects, summary.probes)
     return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
 
 
@@ -234,7 +219,7 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
     if summary.refused:
         yield from summary.refused
         return
-    wrong = list_causes(summary)
+    wrong = list_causes(recorded, summary)
     yield from wrong[:MOST]
     if len(wrong) > MOST:
         yield f"{len(wrong) - MOST} more are listed below"

@@ -27,7 +27,10 @@ def explain_missing_time(summary: DrillSummary) -> str:
     if down:
         names = join_first(dict.fromkeys(down), MAX_NAMES, ", ")
         return f"{names} had not recovered when the drill ended"
-    return _explain_missing_evidence(summary) or "no outage was seen"
+    has_outage = any(probe.outage is not None for probe in summary.probes)
+    is_followed = any(span.phase == "follow" for span in summary.phases)
+    cause = " before the follow-up faults" * (has_outage and is_followed)
+    return _explain_missing_evidence(summary) or f"no outage was seen{cause}"
 
 
 def _explain_missing_evidence(summary: DrillSummary) -> str:

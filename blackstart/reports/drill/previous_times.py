@@ -32,6 +32,7 @@ from blackstart.predict.forecast.model import (
     PastDrill,
 )
 from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
+from blackstart.reports.drill.follow_ups import read_follow_ups, recovered_from_first_fault_at
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, DrillSummary
 
@@ -119,11 +120,14 @@ def recovery_times_of(summary: DrillSummary, directory: Path) -> RecoveryTimes |
         return None
     held, plan = entries.of("fault.held")[0].data, entries.of("fault.planned")[0].data["plan"]
     back_s: dict[str, float] = {}
+    follow_ups = read_follow_ups(entries)
     for probe in summary.probes:
-        if probe.distrusted is None and probe.outage is not None and probe.recovered_at is not None:
+        if probe.distrusted is not None or probe.outage is None or probe.recovered_at is None:
+            continue
+        if (back_at := recovered_from_first_fault_at(probe, follow_ups, injected_at)) is not None:
             later_s = plan.get("later_s", {}).get(probe.subject, 0.0)
             counted_from = injected_at + held.get("withheld_s", 0.0) + later_s
-            since_s = round(max(0.0, probe.recovered_at - counted_from), 3)
+            since_s = round(max(0.0, back_at - counted_from), 3)
             back_s[probe.subject] = max(since_s, back_s.get(probe.subject, 0.0))
     back_s |= {it.subject: it.recovery_s for it in summary.services if it.recovery_s is not None}
     return RecoveryTimes(drill=summary.id, back_s=back_s) if back_s else None

@@ -1,6 +1,6 @@
 """Computes outages and recovery times, as lower and upper bounds, from probe samples."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from blackstart.model.outages.samples import (
@@ -86,6 +86,15 @@ def summarise_probes(
 ) -> tuple[ProbeOutcome, ...]:
     """Summarise each probe's samples, up to the time ``seen_until`` on the drill's clock."""
     return tuple(_summarise_probe(series, injected_at, seen_until) for series in found)
+
+
+def unrecovered_subjects(probes: Iterable[ProbeOutcome]) -> frozenset[str]:
+    """Return the probed subjects that went down and had not recovered when the drill ended."""
+    return frozenset(
+        probe.subject
+        for probe in probes
+        if probe.distrusted is None and probe.outage is not None and probe.recovered_at is None
+    )
 
 
 def _summarise_probe(

@@ -4,6 +4,7 @@ An interrupted drill is ``unproven``, and its reason says where it stopped and w
 still be active.
 """
 
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from operator import not_
 from pathlib import Path
@@ -44,7 +45,6 @@ from blackstart.model.results import (
 from blackstart.model.results.dhcp_results import DhcpServerResult
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.multi_drill import MultiDrillResult
-from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
@@ -53,6 +53,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import DEFERRED
 from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
+from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.memory_curve import memory_curve_of
 from blackstart.reports.drill.migration import (
@@ -361,7 +362,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],
         verdict=recorded_verdict(recorded.journal),
-        reason=_explain_verdict(recorded),
+        reason=_explain_verdict(recorded, outcomes),
         started=datetime.fromtimestamp(begin.wall, UTC).isoformat(timespec="seconds"),
         began_at=begin.at,
         duration_s=round(last.at - begin.at, 3),
@@ -473,7 +474,8 @@ def describe_no_change(*, has_user_code: bool) -> str:
     return "no fault was injected" if has_user_code else "nothing was changed"
 
 
-def _explain_verdict(recorded: RecordedDrill) -> str:
+def _explain_verdict(recorded: RecordedDrill, probes: Iterable[ProbeOutcome]) -> str:
+    """Return the reason that every view shows for the verdict."""
     verdict = recorded_verdict(recorded.journal)
     if recorded.end_entry is None and verdict is not Verdict.FAIL:
         return _describe_interruption(recorded)
@@ -487,7 +489,7 @@ def _explain_verdict(recorded: RecordedDrill) -> str:
     wrong = [item for item in recorded.judgements if item.verdict is verdict]
     if verdict is Verdict.PASS:
         return f"all {sum(not result.not_applicable for result in wrong)} results passed"
-    wrong = [item for item in wrong if not is_symptom(item)] or wrong
+    wrong = root_causes_first(wrong, recorded.subjects, probes)
     more = f" (and {len(wrong) - 1} more)" if len(wrong) > 1 else ""
     causes = (f"{item.name} [{item.target}]: {item.problem}{more}" for item in wrong)
     return next(causes, "no invariant was evaluated")

@@ -33,12 +33,14 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.colours import COLOURS
 from blackstart.reports.drill.budget import applied_budget
+from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
 from blackstart.reports.drill.key_points import (
     describe_gaps,
     describe_late_block,
     describe_still_down,
+    follow_up_times,
     recovery_s,
     setup_warnings,
     warnings_of,
@@ -137,9 +139,11 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
             "duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True
         )
     yield from _effect_lines(summary)
+    follow_ups = follow_up_times(recorded, summary)
+    yield from (LabelledOutputLine("follow-up", text, brief=True) for text in follow_ups)
     if recorded.restarted_by_undo:
         yield LabelledOutputLine("undo", f"restarted {recorded.restarted_by_undo}", brief=True)
-    yield from (replace(line, brief=True) for line in _problem_lines(summary))
+    yield from (replace(line, brief=True) for line in _problem_lines(recorded, summary))
     for down in recorded.still_down:
         yield LabelledOutputLine("down", f"{down.name} is still down", brief=True)
         yield from (LabelledOutputLine("", line, brief=True) for line in fix_lines(down.fix))
@@ -175,7 +179,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
     if (directory / NO_PICTURES).exists():
         why = (directory / NO_PICTURES).read_text("utf-8").strip()
         yield LabelledOutputLine("pictures", f"not drawn: {why}")
-    yield LabelledOutputLine("next", _next_step(summary), brief=_needs_retest(summary))
+    yield LabelledOutputLine("next", _next_step(recorded, summary), brief=_needs_retest(summary))
 
 
 def _limit_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
@@ -195,7 +199,7 @@ def _describe_recovery(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return f"{_describe_outcome(summary)}; times since {origin}"
     if took_s is not None:
         when = f"{format_duration(took_s)} after" if took_s else "when"
-        budget = applied_budget(summary, recorded.subjects, took_s)
+        budget = applied_budget(summary, recorded.journal, took_s)
         return f"everything was back {when} {origin} ({budget.brief})"
     text = f"all invariants passed; no recovery time, because {explain_missing_time(summary)}"
     has_outage = any(probe.outage is not None for probe in summary.probes)
@@ -277,13 +281,16 @@ def _has_rebooted_without_login(summary: DrillSummary) -> bool:
     return has_rebooted and not watched.isdisjoint(summary.targets[:1])
 
 
-def _problem_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
+def _problem_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     """Yield the refusals, the invariants that did not pass, and the faults that are still open."""
     for reason in summary.refused[:MOST_BLOCKERS]:
         yield LabelledOutputLine("refused", reason, cause=reason)
     if (more := len(summary.refused) - MOST_BLOCKERS) > 0:
         yield LabelledOutputLine("", f"... and {count(more, 'more refusal')}; see summary.json")
     wrong = [*summary.judgements_with(Verdict.FAIL), *summary.judgements_with(Verdict.UNPROVEN)]
+    deciding = summary.judgements_with(summary.verdict)
+    first = root_causes_first(deciding, recorded.subjects, summary.probes)[:1]
+    wrong.sort(key=lambda judgement: judgement not in first)
     wrong = [item for item in wrong if item.name != EngineVerdictReason.SAME_TEST]
     wrong = [judgement for judgement in wrong if not judgement.caused_by]
     if _only_error_in_simulation(summary):
@@ -403,7 +410,7 @@ def _needs_retest(summary: DrillSummary) -> bool:
     return is_real and has_decided and summary.verdict is not Verdict.PASS
 
 
-def _next_step(summary: DrillSummary) -> str:
+def _next_step(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Return the command that shows the evidence, examines an open fault, or retests."""
     if summary.kind is not SiteKind.REAL:
         return _next_step_after_copy(summary)
@@ -419,7 +426,9 @@ def _next_step(summary: DrillSummary) -> str:
         return blackstart_command("report --open-hint")
     selection = select_scenario(summary.scenario, summary.test)
     arming = () if on_rack else ("--arm", summary.site)
-    arguments = shlex.join([*selection, *summary.strength.options(), *arming])
+    waived = recorded.begin_entry.data.get("waived", {})
+    waivers = (word for pair in waived.items() for word in ("--waive", "=".join(pair)))
+    arguments = shlex.join([*selection, *summary.strength.options(), *waivers, *arming])
     return f"{blackstart_command(f'drill {arguments}')}  # retest after the repair"
 
 

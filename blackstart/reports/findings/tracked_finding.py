@@ -192,7 +192,8 @@ class TrackedFinding(RecordWithFix):
         doubt = "its cause is not known to be repaired"
         if self.details.retest_failed:
             doubt = "a retest has failed, so you must confirm its repair"
-        return f"{self.subject} works now, but {doubt}; {report}"
+        when = f"on {self.checked:%Y-%m-%d at %H:%M} UTC" if self.checked else "when last read"
+        return f"{self.subject} worked {when}, but {doubt}; {report}"
 
     @property
     def present_fix(self) -> str:

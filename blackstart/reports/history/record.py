@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from itertools import pairwise
 from operator import not_
@@ -15,6 +16,7 @@ from pydantic import Field, ValidationError
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.scenario_id import ScenarioId
+from blackstart.errors import JournalError
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
@@ -26,8 +28,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import ForecastCalibration, ForecastScore
 from blackstart.predict.forecast.scoring import summarise_accuracy
-from blackstart.reports.drill.budget import applied_budget
-from blackstart.reports.drill.directory import read_subjects
+from blackstart.reports.drill.budget import TimeBudget, applied_budget
 from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
@@ -463,7 +464,9 @@ def _attempt_from_summary(summary: DrillSummary, directory: Path) -> DrillHistor
     comeback = None if summary.twin else recovery_times_of(summary, directory)
     back_s = comeback.back_s if comeback is not None else {}
     took_s = None if summary.marks.recovered_at is None else max(back_s.values(), default=None)
-    budget = applied_budget(summary, read_subjects(directory), took_s)
+    budget = TimeBudget(summary.budget_s)
+    with suppress(JournalError, IndexError, ValidationError):
+        budget = applied_budget(summary, journal.read(directory / journal.FILE_NAME), took_s)
     not_booted = (
         item.target for item in summary.invariants if item.name == EngineVerdictReason.FIRST_BOOT
     )

@@ -114,6 +114,12 @@ class FaultScope:
             return True
         if service.name.startswith(GUEST):
             return service.name.removeprefix(GUEST) in self.hosts
+        if (
+            service.name.startswith("dns/")
+            and service.host == self.target
+            and 53 in self._broken_ports
+        ):
+            return True  # a restart may fall between two queries
         return service.name in self.plan.get("blast_radius", ()) or service in self._users
 
     def target_for(self, service: ServiceId) -> str:

@@ -198,10 +198,12 @@ class DrillOutcomes:
                 yield service, (ServiceOutcome.FAILED, None)
             elif Verdict.UNPROVEN in verdicts or not probes or any(p.distrusted for p in probes):
                 continue
-            elif all(probe.outage is None for probe in probes):
-                yield service, (ServiceOutcome.STAYED_UP, None)
             elif times is not None and subject.name in times.back_s:
                 yield service, (ServiceOutcome.RECOVERED, times.back_s[subject.name])
+            elif all(probe.outage is None for probe in probes):
+                yield service, (ServiceOutcome.STAYED_UP, None)
+            elif all(probe.outage is None or probe.recovered_at for probe in probes):
+                yield service, (ServiceOutcome.SURVIVED, None)  # a follow-up fault interrupted it
 
     # --- The units, containers and guests whose states were compared.
 

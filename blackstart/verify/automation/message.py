@@ -12,7 +12,7 @@ from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.text import count, join_first
+from blackstart.model.values.text import count
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import (
     MOST,
@@ -26,6 +26,7 @@ from blackstart.runtime.redaction import mask
 
 TITLE, LINE = 150, 300
 """The maximum lengths of a title and of a line; some services reject longer ones."""
+MIN_REASON = 60
 _OPTION_PATH = re.compile(r"(--inventory|--drills) ('[^']+'|[^\s;]+)")
 
 
@@ -69,8 +70,9 @@ def compose_drill_message(
         lines += _describe_drill(recorded, item, inventory, listed)
     late = ", slower than usual" if slower and verdict is Verdict.PASS else ""
     simulated = "SIMULATED, proves nothing about the site: " if summary.simulated else ""
-    outcome = _headline(first, summary) + describe_still_down(first)
-    headline = f"{simulated}{summary.scenario}: {outcome}{late}{others}"
+    start, end = f"{simulated}{summary.scenario}: ", f"{describe_still_down(first)}{late}{others}"
+    room = max(TITLE - len(f"{verdict} {site}: {start}{end}"), MIN_REASON)
+    headline = start + shorten(_headline(first, summary), room) + end
     lines += (f"slower: {item}" for item in slower)
     return compose_message(verdict, site, headline, [*lines, *more])
 
@@ -89,18 +91,12 @@ def compose_message(
 
 
 def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
-    """Sum up a drill by what it lost or what refused it; the body has the causes."""
+    """Return the reason of a drill's verdict. The body has those of a refusal."""
     if summary.several is not None and summary.verdict is Verdict.PASS:
         return str(summary.several)
-    explanation = explain_verdict(recorded, summary)
-    if explanation != summary.reason:
-        return explanation
     if summary.refused:
         return f"refused, so {describe_no_change(has_user_code=summary.user_code)}"
-    missing = (item for host in summary.hosts if host.coverage for item in host.coverage.missing)
-    if lost := dict.fromkeys(item.name for item in missing if item.verdict is Verdict.FAIL):
-        return f"did not recover: {join_first(lost, MOST)}"
-    return explanation
+    return explain_verdict(recorded, summary)
 
 
 def _describe_drill(

@@ -100,6 +100,8 @@ class Story:
     wall_began: float = WALL
     services: tuple[HostOutages, ...] = ()
     strength: FaultStrength | None = None
+    renewals: Mapping[str, float] = field(default_factory=dict)
+    """The seconds from the injection until each of these guests renewed its lease."""
 
     @property
     def guests(self) -> dict[str, str]:
@@ -181,6 +183,13 @@ def _tell(writer: _Writer, story: Story, directory: Path) -> None:
         (INJECTED + 0.3, "fault.injected", named),
         (bitten, active, {**named, "proof": proof}),
     )
+    for guest, after_s in story.renewals.items():
+        renewal = {"fault": "lease-renewal", "target": guest}
+        later = plan | renewal | {"blast_radius": [guest], "needs": ["dhcp/lan"]}
+        steps = [("fault.planned", {"plan": later}), ("fault.injecting", renewal)]
+        steps.append(("fault.closed", {**renewal, "how": "reverted"}))
+        at = INJECTED + after_s
+        writer.phase("follow", at, at, *((at, step, data) for step, data in steps))
     if story.held_s is not None:
         writer.at(bitten + 0.1, "fault.held", withheld_s=story.held_s)
     proven = {**named, "proof": "pve1 has ended its boot: running"}

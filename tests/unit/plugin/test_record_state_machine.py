@@ -4,6 +4,7 @@ import json
 import re
 from contextlib import chdir
 from datetime import UTC, datetime
+from html import unescape
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -143,10 +144,28 @@ class OwnerTests(RuleBasedStateMachine):
             views["junit"] = [value for name, value in run.junit if name == "verdict"]
             texts = (run.output, run.notification.body, files["report.html"].decode())
             assert not problem or all("orders were lost" in text for text in texts)
+        if problem in FAILURES and point in AFTER_FAULT:
+            self.assert_one_reason(run, summary, files)
         assert views == {view: [expected] for view in views}, run.output
         assert bool(summary.not_run) == (point in BEFORE_FAULT)
         chain = [entry.verdict for entry in verify_pack(files).chain]
         assert chain == [verdict for _, verdict, _ in self.runs]
+
+    def assert_one_reason(self, run, summary, files):
+        reason, project = summary.reason, self.project
+        (reported,) = (
+            drill for drill in project.report.drills if drill.directory.name == summary.id
+        )
+        with chdir(project.directory):
+            status = render_page([small_site()], project.drills)
+        allure = {drill_of(result): result for result in project.allure_input()[0]}
+        assert reported.reason == dict(run.junit)["reason"] == reason
+        assert reason.startswith(run.notification.title.partition("test_survives: ")[2].rstrip("…"))
+        assert all(reason in unescape(page) for page in (status, files["report.html"].decode()))
+        problem = reason.partition("]: ")[2].partition("\n")[0]
+        findings = (finding.problem for finding in project.findings.open_findings)
+        texts = (run.output, allure[summary.id]["statusDetails"]["message"], " ".join(findings))
+        assert all(problem in text for text in texts)
 
     @invariant()
     def each_test_has_its_own_record(self):

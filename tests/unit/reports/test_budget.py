@@ -29,7 +29,7 @@ def read_drill(tmp_path, **begin):
 def test_page_and_headline_have_one_budget_and_explain_its_scaling(tmp_path):
     recorded, summary = read_drill(tmp_path, **SCALED)
     text = unescape(page(recorded, summary))
-    assert "within the 4m00s limit for service/web (2m00s x 2 for slow machines)" in text
+    assert "within the 4m00s boot_budget of pve1 (2m00s x 2 for slow machines)" in text
     assert re.findall(r"\b[348]m00s", text) == ["4m00s"]
     headline = next(iter(brief_result_lines(summary, recorded.directory)))
     assert "(budget 4m00s: 2m00s x 2 for slow machines)" in headline
@@ -39,7 +39,7 @@ def test_page_and_headline_have_one_budget_and_explain_its_scaling(tmp_path):
     ("begin", "sentence"),
     [
         ({"budget_s": 100.0}, ""),
-        ({"slowness": 2.0}, "The budget is the limit for service/web."),
+        ({"slowness": 2.0}, "The budget is the boot_budget of pve1."),
         (
             {"slowness": 2.0, "budget_s": 200.0},
             "The budget is the scenario's, 1m40s x 2 for slow machines (BLACKSTART_SLOWNESS).",
@@ -48,7 +48,14 @@ def test_page_and_headline_have_one_budget_and_explain_its_scaling(tmp_path):
 )
 def test_only_a_budget_that_was_scaled_is_called_so(tmp_path, begin, sentence):
     recorded, summary = read_drill(tmp_path, **begin)
-    assert applied_budget(summary, recorded.subjects, 95.0).explain() == sentence
+    assert applied_budget(summary, recorded.journal, 95.0).explain() == sentence
+
+
+@pytest.mark.parametrize("downs", [{}, {"dns maas": (1, 9)}, {"icmp docker1": (1, 9)}])
+def test_budget_does_not_depend_on_which_probes_saw_an_outage(tmp_path, downs):
+    recorded = read_directory(make(tmp_path, Story(downs=downs)))
+    budget = applied_budget(summary_of(recorded), recorded.journal, None)
+    assert budget == TimeBudget(240.0, "boot_budget of pve1")
 
 
 def test_budget_of_a_failed_drill_names_its_source_and_scaling():

@@ -12,6 +12,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.drills.safety.journal import TWIN_OF
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill import overview
@@ -19,8 +20,10 @@ from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.findings.store import load_current_findings
 from blackstart.reports.survival import collect
+from blackstart.reports.survival.affected import FaultScope
 from blackstart.reports.survival.collect import survival_of_drills, survival_of_site
-from blackstart.reports.survival.model import ServiceDrillResult, ServiceSurvivalTable
+from blackstart.reports.survival.machines import machines_of_drill
+from blackstart.reports.survival.model import ServiceDrillResult, ServiceId, ServiceSurvivalTable
 from tests.support.reports import drill_directory
 from tests.support.reports.stored_site import (
     DAY_S,
@@ -92,6 +95,15 @@ def test_restart_tries_the_service_and_its_clients_on_every_host(site: StoredSit
         "shop": (None, "postgresql"),
         "report": (None, "postgresql on app"),
     }
+
+
+@pytest.mark.parametrize(("unit", "is_tried"), [("music.service", True), ("shop.service", False)])
+def test_restart_of_a_dns_server_tries_its_subject_without_a_failed_query(site, unit, is_tried):
+    site.states["app"]["ports"]["value"]["listeners"]["53/tcp"] = {"unit": "music.service"}
+    directory = site.drills / site.break_service("service-restart", unit)
+    plan = {"fault": "service-restart", "target": "app", "prior": {"unit": unit}}
+    scope = FaultScope(plan, FaultStrength(), machines_of_drill(directory))
+    assert scope.concerns(ServiceId("app", "dns/ns1")) is is_tried
 
 
 def test_failure_of_one_service_does_not_fail_another(site: StoredSite) -> None:

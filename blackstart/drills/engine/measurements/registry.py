@@ -5,6 +5,7 @@ from __future__ import annotations
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.measurements.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.measurements.base import Measurement
+from blackstart.drills.engine.measurements.bystanders import BystanderTimeoutFilter
 from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporter
 from blackstart.drills.engine.measurements.failover import FailoverObserver
@@ -46,6 +47,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         pods,
         resolvers,
         DrillWorkloads(drill),
+        BystanderTimeoutFilter(drill),  # after everything that judges the samples
         StillDownReporter(drill),  # after the offline observer, which may restart services
         ForecastRecorder(drill),  # last, to score the samples without those of the workloads
     ]

@@ -58,21 +58,20 @@ def failed(name: str, target: str, reason: str) -> Judgement:
     return Judgement(name=name, target=target, verdict=Verdict.FAIL, reason=reason)
 
 
-def test_failure_notification_title_names_unrecovered_hosts_and_counts_their_dependents(
-    tmp_path: Path,
-) -> None:
-    """docker1 stays off, so the web service on it is a consequence."""
-    gone = dict.fromkeys(("icmp docker1", "http web", "icmp k3s1"), (3.0, NEVER))
-    wrong = (
-        failed("guests_boot", "pve1", "docker1 is off"),
-        failed("services", "web", "no answer"),
+def test_title_has_the_failure_of_a_host_rather_than_that_of_its_service(tmp_path: Path) -> None:
+    gone = dict.fromkeys(("icmp docker1", "http web"), (3.0, NEVER))
+    wrong = (failed("services", "web", "no answer"), failed("guests-boot", "docker1", "it is off"))
+    message = told(tmp_path, Story(downs={**REBOOT_OF_PVE1, **gone}, extra=wrong))
+    assert message.title == (
+        "FAIL home: test_node_reboot[pve1]: guests-boot [docker1]: it is off (and 1 more)"
     )
-    found = told(tmp_path, Story(downs={**REBOOT_OF_PVE1, **gone}, extra=wrong))
-    assert found.title == (
-        "FAIL home: test_node_reboot[pve1]: "
-        "did not recover: docker1, k3s1 (dependents also down: 1)"
-    )
-    assert "  guests_boot [pve1]: docker1 is off" in found.body.splitlines()
+    assert "  services [web]: no answer" in message.body.splitlines()
+
+
+def test_title_does_not_blame_a_silent_probe_that_no_judgement_blames(tmp_path: Path) -> None:
+    wrong = (failed("scenario", "pve1", "orders were lost"),)
+    message = told(tmp_path, Story(downs={"icmp pve2": (3.0, NEVER)}, extra=wrong))
+    assert message.title.endswith(": scenario [pve1]: orders were lost")
 
 
 @pytest.mark.extended

@@ -1,6 +1,7 @@
 """A drill's finding goes from its failure through a repair to its retest, in one record."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -41,7 +42,7 @@ def test_finding_passes_through_all_states_without_a_command(failed):
     assert "nginx.service no longer runs" in failed.refusal()
     assert failed.states() == {NGINX: "failing"}
     failed.running.add(NGINX)
-    assert "nginx.service works now, but its cause" in failed.refusal()
+    assert re.search(r"nginx.service worked on \S+ at \S+ UTC, but its cause", failed.refusal())
     assert (failed.states(), failed.run("verify").exit_code) == ({NGINX: "running"}, 1)
     failed.repair(NGINX)
     assert (failed.refusal(), failed.states()) == (None, {NGINX: "repaired"})
@@ -74,7 +75,7 @@ def test_repair_is_withdrawn_if_its_cause_returns(failed):
     failed.repair(NGINX)
     assert failed.refusal() is None
     failed.disabled.add(NGINX)
-    assert "works now, but its cause" in failed.refusal()
+    assert "UTC, but its cause" in failed.refusal()
 
 
 @pytest.mark.extended

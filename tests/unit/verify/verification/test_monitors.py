@@ -138,5 +138,5 @@ def test_drills_finding_closes_only_on_a_retest_in_which_the_probe_was_green(hom
     drill("fail", PATH)
     assert state_after_retest(PATH) == "failing"
     home.login.red = ()
-    expect(home, "verify --twin", 1, "works now")
+    expect(home, "verify --twin", 1, " worked on ")
     assert state_after_retest() == "closed"
