@@ -76,6 +76,17 @@ def test_guest_that_does_not_boot_within_its_budget_fails(tmp_path):
     assert offline_losses(harness)["guest/box"] == "fail"
 
 
+def test_service_that_has_used_its_budget_during_the_cut_is_not_awaited_again(tmp_path):
+    harness = harness_for(tmp_path, needs_internet={"service/web"})
+    harness.world._is_offline = lambda _: bool(harness.world.bitten)
+    assert harness.run(cut_off_internet("box")) == "fail"
+    reverted, ended = (
+        harness.journal().of(step)[-1].at for step in ("fault.closed", "recover.end")
+    )
+    assert harness.journal().of("recover.end")[0].data["missing"] == ["service/web"]
+    assert ended - reverted <= harness.site.inventory.hold + 1
+
+
 def test_max_duration_ends_the_wait_for_a_boot_as_unproven(tmp_path):
     site = edited_site(CONSENT, CONSENT.replace("}", ", max_duration: 30s}"))
     harness = harness_for(tmp_path, site, slow={"box": 80})

@@ -15,12 +15,19 @@ from blackstart.drivers.base import CommandResult
 from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.cluster import Cluster, FailoverResource, HostClusters
-from blackstart.observe.hoststate.model import MountedFilesystemState, SystemdState, SystemdUnit
+from blackstart.observe.hoststate.model import (
+    ListeningPort,
+    ListeningPorts,
+    MountedFilesystemState,
+    SystemdState,
+    SystemdUnit,
+)
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines
+from blackstart.reports.findings.drill_runs import run_of_drill
 from blackstart.verify.automation.message import compose_drill_message
 from tests.support.drills.fault_families import DISRUPTIVE, fault_of, shared_site, site_for
 from tests.support.drills.harness import Harness
@@ -45,6 +52,7 @@ class FragileHost:
         self.is_curable, self.loses_mount, self.clusters = is_curable, loses_mount, clusters
         self.restarts, self.failed_state = [], {"active": "failed", "sub": "failed"}
         self.has_begun = lambda: bool(harness.world.bitten)
+        self.serves = False
 
     def read(self, baseline=None, **_):
         is_broken = baseline is not None and self.has_begun()
@@ -54,7 +62,10 @@ class FragileHost:
             status = {"active": "active", "sub": "running"} if is_up else self.failed_state
             units[name] = SystemdUnit(**status, file="enabled", age_s=999, requires=requires)
         mounts = {"/srv": MountedFilesystemState(source="/dev/sdb", type="ext4")}
+        listener = ListeningPort(program="notes", unit="notes.service", addresses=("0.0.0.0",))
+        listens = self.serves and units["notes.service"].active == "active"
         return state(
+            ports=ListeningPorts(listeners={"8100/tcp": listener} if listens else {}),
             units=SystemdState(state="running", units=units),
             mounts={} if is_broken and self.loses_mount else mounts,
             clusters=HostClusters(machines=(self.host,), clusters=self.clusters),
@@ -65,7 +76,7 @@ class FragileHost:
 
     def run(self, host, command, **_):
         if "systemctl restart" in command:
-            assert "offline.compared" in self.harness.steps()
+            assert (self.harness.drills / "one/facts-after.json").exists()
             self.restarts.append(command.split()[-1].strip("'"))
         return CommandResult(0, "", "")
 
@@ -159,6 +170,41 @@ def test_undo_restarts_a_broken_service_once_and_the_drill_still_fails(prepare, 
     assert "restarted notes.service on box" in terminal
     assert "restarted notes.service on box" in message.body
     assert ("still down" in terminal) is not is_curable
+
+
+@pytest.mark.parametrize(
+    ("serves", "is_curable", "start"),
+    [
+        (True, True, "works-offline [box]: notes needs the internet, and does not retry: "),
+        (False, True, "came-back [box]: notes needs the internet, and does not retry: "),
+        (True, False, "came-back [box]: notes.service has failed"),
+    ],
+)
+def test_cut_is_the_reason_only_if_the_service_starts_with_the_internet(
+    prepare, serves, is_curable, start
+):
+    harness, host = prepare(is_curable=is_curable)
+    host.serves = serves
+    harness.run(CUT)
+    directory = harness.drills / "one"
+    summary = summary_of(read_directory(directory))
+    terminal, message, to_do = views(harness)
+    assert summary.reason.startswith(start)
+    assert all(start in text for text in (terminal, message.title, message.body, to_do))
+    results = run_of_drill(summary, directory, None).said
+    assert [name for (name, _), result in results.items() if result.causes] == [start.split()[0]]
+
+
+def test_loss_that_has_used_its_budget_during_the_cut_is_not_awaited_again(prepare):
+    harness, host = prepare()
+    host.serves, host.failed_state = True, {"active": "activating", "sub": "start"}
+    harness.run(CUT)
+    began, reverted, judged = (
+        harness.journal().of(step)[0].at for step in ("fault.active", "fault.held", "differences")
+    )
+    inventory = harness.site.inventory
+    assert reverted - began >= inventory.guests["box"].budget - 5
+    assert judged - reverted <= inventory.hold + 3 * inventory.settle
 
 
 @pytest.mark.extended

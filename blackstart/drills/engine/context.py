@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
@@ -75,6 +75,8 @@ class DrillContext:
     reboot_delay_s: float = 0.0
     """The time of a slow shutdown or boot. Budgets count it, but the waits are extended by it."""
     reverted_at: float = 0.0
+    subject_deadlines: Mapping[str, float] = field(default_factory=dict)
+    """An earlier deadline for each subject that has used up its budget during the fault."""
     ending: FaultEnding = FaultEnding.NOT_INJECTED
     recovery_ended_at: float = 0.0
     """When the wait for the probes ended. ``unrecovered`` are the subjects that it gave up on."""

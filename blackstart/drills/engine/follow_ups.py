@@ -15,7 +15,9 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.engine.steady_state import describe_wait
 from blackstart.drills.faults.base import (
     PLAN,
     Fault,
@@ -29,7 +31,7 @@ from blackstart.drills.faults.restore.judge import require_still_running
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
-from blackstart.drivers.time import wait_for
+from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import DriverError, Rejected, UsageError
 from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
@@ -133,7 +135,8 @@ class FollowUpFaultInjector:
         The first fault had taken effect by ``active_at``. Raises ``DriverError`` if a command is
         rejected.
         """
-        waiting = RequiredServiceWaiter(self.site, probes, active_at)
+        report = MessageThrottle(self.site.clock, self.log.waiting)
+        waiting = RequiredServiceWaiter(self.site, probes, active_at, report)
         for fault, plan in self.planned:
             if plan.deadman is None and self._may_inject(waiting, plan):
                 self._record_plan(fault, plan)
@@ -262,6 +265,7 @@ class RequiredServiceWaiter:
     site: SiteDrivers
     probes: ProbeRunnerProtocol
     fault_active_at: float
+    report: Callable[[str], None] = lambda _: None
     _known: dict[str, bool] = field(default_factory=dict)
 
     def format_unrecovered(self, needs: Sequence[str]) -> str:
@@ -274,11 +278,16 @@ class RequiredServiceWaiter:
         return self._known[name]
 
     def _wait_until_steady(self, name: str) -> bool:
-        def poll_is_steady() -> bool | None:
-            is_steady = (self.probes.held(name) or 0.0) >= STEADY_S
-            return (is_steady and self._has_answered_since_fault(name)) or None
-
         budgets = {subject.name: subject.budget_s for subject in subjects_of(self.site.inventory)}
+        deadline = Deadline(self.site.clock, self.site.clock.monotonic() + budgets[name])
+
+        def poll_is_steady() -> bool | None:
+            if (self.probes.held(name) or 0.0) >= STEADY_S and self._has_answered_since_fault(name):
+                return True
+            details = describe_wait(self.probes, name, deadline.remaining_s())
+            self.report(f"still waiting for {name}{details}")
+            return None
+
         return wait_for(self.site.clock, poll_is_steady, bound_s=budgets[name]) is not None
 
     def _has_answered_since_fault(self, name: str) -> bool:

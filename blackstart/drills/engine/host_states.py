@@ -21,6 +21,7 @@ from blackstart.drills.engine.service_timer import ServiceOutageTimer
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.came_back import (
     HostStatesAroundFault,
+    LossCause,
     judge_damage,
     judge_unreadable,
 )
@@ -39,6 +40,7 @@ from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
+from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
 from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.comparison import OfflineScope
 from blackstart.observe.hoststate.diagnosis import failed_checks_of, with_diagnoses
@@ -72,6 +74,8 @@ class DrillHostStates:
     """Whether any host was not back yet in its first read after the fault."""
     has_losses: bool = False
     """Whether any host had lost something when the wait for it ended."""
+    item_deadlines: dict[str, dict[str, float]] = field(default_factory=dict)
+    """For each host, the items that are not awaited until its own deadline."""
     _records: dict[str, HostStatesAroundFault] = field(default_factory=dict)
     _rereads: dict[str, RecoveryAssessment] = field(default_factory=dict)
     _offsets: dict[str, float | None] = field(default_factory=dict)
@@ -192,13 +196,17 @@ class DrillHostStates:
             self._records[name] = replace(self._records[name], fault=window)
 
     def read_during_hold(self, targets: Collection[str]) -> None:
-        """Read the fault's targets while the probes complete their hold time.
+        """Read the fault's targets, and hosts with steady writers, during the probes' hold time.
 
         Without these reads, a service that begins to answer during that time would seem to have
-        answered since its start.
+        answered since its start, and writers would be watched only afterwards.
         """
-        waits = self._begin_waits({})
-        results = self.timer.read_early({name: waits[name] for name in waits if name in targets})
+        waits = {
+            name: wait
+            for name, wait in self._begin_waits({}).items()
+            if name in targets or has_steady_writer(wait.before)
+        }
+        results = self.timer.read_early(waits)
         if self._early_losses is not None:
             for result in results:
                 self._early_losses.announce(result)
@@ -268,6 +276,7 @@ class DrillHostStates:
 
         Without a timeout, each is read once. The states that were judged stay as they are.
         """
+        self.item_deadlines.clear()
         deadlines = dict.fromkeys(hosts, self.site.clock.monotonic() + timeout_s)
         waits = {
             name: replace(wait, announce=None)
@@ -315,7 +324,12 @@ class DrillHostStates:
                 readers[name],
                 record.before,
                 partial(compare, name, record.before),
-                RecoveryWaitPolicy(deadlines.get(name, 0.0), inventory.hold, inventory.settle),
+                RecoveryWaitPolicy(
+                    deadlines.get(name, 0.0),
+                    inventory.hold,
+                    inventory.settle,
+                    item_deadlines=self.item_deadlines.get(name, {}),
+                ),
                 clock.monotonic,
                 announce=partial(self._announce, name),
                 announced=self._announced.setdefault(name, set()),
@@ -358,6 +372,10 @@ class DrillHostStates:
         """Add the monitors' results, so that each loss names the checks that it explains."""
         for name, record in self._records.items():
             self._records[name] = replace(record, monitors=results)
+
+    def attribute_losses(self, host: str, causes: Mapping[str, LossCause]) -> None:
+        """Record the causes of a host's losses, by their paths."""
+        self._records[host] = replace(self._records[host], causes=causes)
 
     def judge_damage(self) -> Iterator[Judgement]:
         """Report the file systems that the last read found damaged."""

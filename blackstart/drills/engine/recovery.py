@@ -50,7 +50,10 @@ def wait_for_probes(drill: DrillContext) -> float | None:
             site.inventory.hold,
             report_progress,
             lambda: find_guests_left_stopped(site, drill.plan.nodes_down, drill.began_wall),
-            _subject_deadlines(drill, counted_from + site.inventory.hold),
+            {
+                **_subject_deadlines(drill, counted_from + site.inventory.hold),
+                **drill.subject_deadlines,
+            },
             MessageThrottle(clock, drill.log.note),
             lambda: drill.hosts.read_during_hold({drill.plan.target, *drill.blast_radius}),
             drill.began_at,

@@ -18,6 +18,8 @@ from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 
 PAUSE_S = 2.0
+CONFIRM_PAUSE_S = 5.0
+"""The pause between the reads that watch a service resume its writes."""
 QUICK_READ_S = 10.0
 """A host whose read takes longer is not read beside the probes, which the load could disturb."""
 
@@ -55,7 +57,10 @@ class ServiceOutageTimer:
         if not self.readings[host]:
             return True
         latest = self.readings[host][-1]
-        return self.site.clock.monotonic() >= latest.at + PAUSE_S and has_open_outage(latest)
+        pause_s = self.site.clock.monotonic() - latest.at
+        if any(loss.problem.is_unconfirmed for loss in latest.result.losses):
+            return pause_s >= (PAUSE_S if has_open_outage(latest) else CONFIRM_PAUSE_S)
+        return pause_s >= PAUSE_S and has_open_outage(latest)
 
     def outages(  # noqa: PLR0913
         self,

@@ -20,6 +20,8 @@ from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import guest_hosting_subject, host_of_subject
+from blackstart.model.values.durations import format_time_left
+from blackstart.model.values.text import join_first
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import paced
 
@@ -142,7 +144,7 @@ class RecoveryWaiter:
             if not waiting:
                 clock.sleep(self.site.poll_s)
                 continue
-            self._report_progress(waiting)
+            self._report_progress(waiting, deadline)
             if clock.monotonic() >= deadline:
                 return RecoveryWaitResult(self._unrecovered_subjects(), self._lost)
             if all(self._has_been_healthy_for(name, 0.0) for name in waiting):
@@ -204,18 +206,27 @@ class RecoveryWaiter:
         self._refreshed_at = now
         self._lost = self.lost_guests()
 
-    def _report_progress(self, waiting: list[str]) -> None:
+    def _report_progress(self, waiting: list[str], deadline: float) -> None:
         subjects = self.probes.subjects()
         down = {name for name in subjects if self.probes.held(name) is None}
-        awaited = ", ".join(name for name in waiting if name in down)
-        status = awaited or f"all of them to stay healthy for {self.hold_s:.0f} s"
+        awaited = [name for name in waiting if name in down]
+        status = join_first(awaited, 3) or f"all of them to stay healthy for {self.hold_s:.0f} s"
         show = self.remind if status == self._last_status else self.progress
         self._last_status = status
+        if awaited:
+            ends_at = min(deadline, max(self.deadlines.get(name, deadline) for name in awaited))
+            status += describe_wait(self.probes, awaited[0], ends_at - self.site.clock.monotonic())
         text = (
             f"{len(subjects) - len(down)} of {len(subjects)} probed targets respond; waiting for "
             f"{status}"
         )
         show(ProgressMessage(text, ProgressMessageKind.PROGRESS))
+
+
+def describe_wait(probes: ProbeRunnerProtocol, subject: str, left_s: float) -> str:
+    """Return the end of a progress line: the time left, and the subject's last error."""
+    error = next((sample.detail for sample in probes.samples(subject)[-1:] if not sample.ok), "")
+    return f" ({format_time_left(left_s)})" + f": {error}" * bool(error)
 
 
 def make_ha_start_predicate(site: SiteDrivers) -> Callable[[str, str], bool]:

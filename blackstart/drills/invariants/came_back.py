@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
+from typing import NamedTuple
 
 from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.results.host_comparison import HostStateDiff
@@ -36,6 +37,13 @@ from blackstart.observe.hoststate.storage.failures import DAMAGED
 NAME = CAME_BACK
 
 
+class LossCause(NamedTuple):
+    """A cause that a measurement has found, and the name of its own judgement if it has one."""
+
+    text: str
+    reported_by: str
+
+
 @dataclass(frozen=True, slots=True)
 class HostStatesAroundFault:
     """One host's states around a fault.
@@ -49,6 +57,7 @@ class HostStatesAroundFault:
         peers: The names of the site's services by ``ADDRESS:PORT``.
         races: The boot race behind each loss that has one, by key.
         fault: The drill's fault, on this host's clock.
+        causes: The causes that measurements have found, by the path of the loss.
     """
 
     before: HostState | None
@@ -62,6 +71,7 @@ class HostStatesAroundFault:
     fault: FaultWindow | None = None
     monitors: MonitoringComparison = field(default_factory=MonitoringComparison)
     refused_user: str = ""
+    causes: Mapping[str, LossCause] = field(default_factory=dict)
 
     def rules(self, inventory: Inventory, host: str) -> StateComparisonOptions:
         """Return the rules by which this host's states are compared."""
@@ -96,18 +106,19 @@ def judge_hosts(
     )
     reported = {symptom.path for group in symptoms.values() for symptom in group}
     return [
-        _judge_result(inventory, result, reported, symptoms, twin=twin)
+        _judge_result(inventory, result, reported, symptoms, records[host].causes, twin=twin)
         if result
         else judge_unreadable(host, records[host], twin=twin)
         for host, result in results.items()
     ]
 
 
-def _judge_result(
+def _judge_result(  # noqa: PLR0913
     inventory: Inventory,
     result: RecoveryAssessment,
     reported: set[str],
     symptoms: Mapping[str, Sequence[DnsRegression]],
+    causes: Mapping[str, LossCause],
     *,
     twin: bool,
 ) -> tuple[list[Judgement], HostStateDiff]:
@@ -127,7 +138,9 @@ def _judge_result(
         judgements[:1] = [
             replace(item, evidence=(*item.evidence, *changes)) for item in judgements[:1]
         ]
-        return [_judge_item(inventory, host, item) for item in judgements], result.table
+        return [
+            _judge_item(inventory, host, item, causes.get(item.path)) for item in judgements
+        ], result.table
     passed = _judgement(
         host,
         Verdict.PASS,
@@ -149,10 +162,15 @@ def judge_damage(
     return [_judge_item(inventory, host, item) for item in results if item.problem.kind == DAMAGED]
 
 
-def _judge_item(inventory: Inventory, host: str, item: RecoveryItemResult) -> Judgement:
-    judgement = _judgement(host, item.verdict, item.reason, *item.evidence)
+def _judge_item(
+    inventory: Inventory, host: str, item: RecoveryItemResult, cause: LossCause | None = None
+) -> Judgement:
+    reason, caused_by = (
+        (f"{cause.text}: {item.reason}", cause.reported_by) if cause else (item.reason, "")
+    )
+    judgement = _judgement(host, item.verdict, reason, *item.evidence)
     fix = for_login_of(host, inventory, item.problem.fix_on(host))
-    return judgement.model_copy(update={"path": item.path}).with_fix(fix)
+    return judgement.model_copy(update={"path": item.path, "caused_by": caused_by}).with_fix(fix)
 
 
 def _judgement(host: str, verdict: Verdict, reason: str, *evidence: str) -> Judgement:

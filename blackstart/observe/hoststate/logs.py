@@ -17,6 +17,7 @@ from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.behaviour.blame import (
     ServiceFailureChain,
     blame,
+    first_new_error,
     is_known,
     question_of,
 )
@@ -240,6 +241,14 @@ def with_error_text(
         return problem
     line = clean(_without_client(blame(problem, before, after).line))
     return problem.model_copy(update={"text": f"{problem.text}: {line}"}) if line else problem
+
+
+def with_new_error(text: str, problem: StateRegression, before: HostState, after: HostState) -> str:
+    """Append the first new error of a service that still runs, if ``explain`` has quoted none."""
+    if problem.part in _STOPPED or blame(problem, before, after).line:
+        return text
+    line = clean(_without_client(first_new_error(owner_of(problem), before, after)))
+    return f"{text}; it logged: {line}" if line and line not in text else text
 
 
 def _retried_requirements(unit: str, state: HostState) -> list[str]:

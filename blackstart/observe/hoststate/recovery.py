@@ -60,6 +60,7 @@ class RecoveryWaitPolicy:
         patience_s: How long the problems may stay exactly the same before the wait ends.
         holds_from_first_read: Whether the hold begins no earlier than the first read. In a slow
             copy of a machine, a service's age says little about how far it has got.
+        item_deadlines: An earlier deadline for each item that has used up its budget already.
     """
 
     deadline: float
@@ -68,6 +69,7 @@ class RecoveryWaitPolicy:
     warm_up_s: float = inf
     patience_s: float = inf
     holds_from_first_read: bool = False
+    item_deadlines: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def overtime_s(self) -> float:
@@ -170,7 +172,9 @@ def _end_of_wait(
     key: str, samples: Sequence[RecoverySample], policy: RecoveryWaitPolicy, deadline: float
 ) -> float:
     """Return until when one problem of the latest read is awaited."""
-    status = samples[-1].problems[key]
+    last = samples[-1]
+    status = last.problems[key]
+    deadline = min(deadline, policy.item_deadlines.get(key, inf))
     outage = [*takewhile(lambda sample: key in sample.problems, reversed(samples))]
     is_relapse = any(key in sample.problems for sample in samples[: -len(outage)])
     settled_at = outage[-1].at + policy.settle_s
@@ -183,6 +187,8 @@ def _end_of_wait(
     in_time = (sample for sample in outage if sample.began <= deadline)
     due = (sample.at + sample.due_s[key] for sample in in_time if key in sample.due_s)
     until = max(deadline, next(due, deadline))
+    if key in last.unconfirmed and key in last.due_s:  # by then, it is confirmed or gone
+        until = min(until, last.at + last.due_s[key])
     # Whatever has just finished, or has just come back, gets the settle time to take effect.
     idle = [*takewhile(lambda sample: sample.began + sample.idle_s.get(key, -inf) > until, outage)]
     if len(idle) > 1:

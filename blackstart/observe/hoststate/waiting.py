@@ -175,8 +175,9 @@ class HostRecoveryWaiter:
         if isinstance(self.outcome, DriverError):
             return f"a login to {host}{left}: {self.outcome}"
         certain = certain_losses(self.samples, self.policy)
+        unnamed = certain | self.samples[-1].unconfirmed
         if awaited := [
-            problem for problem, _ in self.outcome.awaited if problem.key not in certain
+            problem for problem, _ in self.outcome.awaited if problem.key not in unnamed
         ]:
             items = dict.fromkeys(owner_of(problem) or problem.key for problem in awaited)
             return f"{join_first_names(items, 3)} on {host}{left}: {awaited[0].text}"

@@ -147,6 +147,13 @@ def blame(problem: StateRegression, before: HostState, after: HostState) -> Serv
     return ServiceFailureChain(line=line)
 
 
+def first_new_error(owner: str, before: HostState, after: HostState) -> str:
+    """Return the line that best describes a service's first new error, or ``""``."""
+    old, new = before.behaviour.value, after.behaviour.value
+    errors = new_errors(old, new, owner).values() if old and new else ()
+    return _best(error for error in errors if not error.is_of_client)
+
+
 def _blame_for_answer(
     problem: StateRegression,
     question: ServiceProbeRequest,

@@ -23,12 +23,19 @@ from blackstart.observe.hoststate.behaviour.signs import (
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
+from blackstart.observe.hoststate.model import HostState
 
 STARTUP_S = 5.0
 """What a service writes this soon after its start does not show that it works."""
 MIN_WORK_S = 3.0
 """Fewer writes than a service used to make in this time may be a log line or a keep-alive."""
 MIN_RATE_SHARE = 0.2
+
+
+def has_steady_writer(baseline: HostState) -> bool:
+    """Return whether any service of a host was seen to write steadily."""
+    services = baseline.behaviour.value.services if baseline.behaviour.value else {}
+    return any(service.writes and service.writes.steady for service in services.values())
 
 
 def silence_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:

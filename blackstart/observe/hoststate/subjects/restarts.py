@@ -83,7 +83,8 @@ def uptime_s(state: HostState) -> int:
 def observed_s(comparison: HostStateChangesBuilder, age_s: int | None) -> float:
     """Return the time in which the restarts of a service with this age happened.
 
-    That is zero if it has run since an earlier drill, which caused and judged those restarts.
+    That is zero if it has run since an earlier drill, which caused and judged those restarts, or
+    since the end of a fault that was held.
     """
     drills = comparison.rules.recent_drills
     if age_s is not None and any(ended_s <= age_s <= began_s for began_s, ended_s in drills):
@@ -91,5 +92,8 @@ def observed_s(comparison: HostStateChangesBuilder, age_s: int | None) -> float:
     if comparison.rebooted:
         return uptime_s(comparison.after)
     if fault := comparison.rules.fault:  # a drill's preparation may take minutes
+        started_at = comparison.after.taken_at - (age_s or 0)
+        if fault.was_held and age_s is not None and started_at <= fault.recovered_at:
+            return 0.0
         return comparison.after.taken_at - fault.began_at
     return uptime_s(comparison.after) - uptime_s(comparison.before)

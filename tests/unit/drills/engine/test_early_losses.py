@@ -48,6 +48,7 @@ def wait_for_recovery(app, *, next_job_s=3600, others=(), silent=("service/app",
     states.read_baselines()
     probes = SimpleNamespace(
         subjects=lambda: {"node/box", *silent},
+        samples=lambda _: (),
         held=lambda name: None if name in silent else box.now,
     )
     find_lost = states.watch_for_losses(BUDGET_S).find_lost
@@ -67,7 +68,7 @@ def test_disabled_unit_is_reported_once_and_its_service_gets_only_the_settle_tim
 def test_unrelated_service_keeps_its_budget_and_is_named_alone():
     waited_s, _, progress = wait_for_recovery(DISABLED, silent=("service/app", "service/other"))
     assert waited_s >= BUDGET_S
-    assert progress[-1].endswith("waiting for service/other")
+    assert "waiting for service/other (" in progress[-1]
 
 
 @pytest.mark.parametrize(

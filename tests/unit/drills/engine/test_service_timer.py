@@ -49,6 +49,7 @@ def test_host_state_is_polled_to_time_service_recovery_only_if_the_baseline_read
     )
     probes = SimpleNamespace(
         subjects=lambda: ["node/box"],
+        samples=lambda _: (),
         held=lambda _: box.now - PINGS_AT if box.now >= PINGS_AT else None,
     )
     states = DrillHostStates(site, log_without_files())

@@ -14,6 +14,7 @@ from blackstart.drills.engine.steady_state import FIRST_REQUEST_S, RecoveryWaite
 from blackstart.drills.invariants.recovering import measure_recovery
 from blackstart.drivers.time import SystemClock, wait_for
 from blackstart.errors import ProbeBroken
+from blackstart.model.outages.samples import ProbeSample
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.practice.simulation.world import SimulatedSiteState
@@ -25,6 +26,7 @@ from tests.support.sites.simulated import site_of
 def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> None:
     held = {"guest/box": None, "guest/k1": None, "guest/k2": 1.0}
     probes: Any = SimpleNamespace(subjects=lambda: frozenset(held), held=held.get)
+    probes.samples = lambda _: (ProbeSample(at=0, ok=False, detail="No route to host"),)
     told: list[str] = []
     wait = RecoveryWaiter(
         site=site_of(SimulatedSiteState(shared_site())),
@@ -34,7 +36,9 @@ def test_recovery_progress_does_not_count_a_stopped_guest_as_responding() -> Non
         lost_guests=lambda: {"box": "its node has started its guests, and box is stopped"},
     )
     wait.run(timeout_s=2.0)
-    assert told == ["1 of 3 probed targets respond; waiting for guest/k1"]
+    assert told == [
+        "1 of 3 probed targets respond; waiting for guest/k1 (at most 2.0s): No route to host"
+    ]
 
 
 def test_wait_for_recovery_ends_as_soon_as_targets_have_stayed_up_for_the_required_time() -> None:

@@ -23,8 +23,10 @@ from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.logs import with_new_error
 from blackstart.observe.hoststate.offline import EXPECTED, EXPECTED_REQUEST
 
+NO_RETRY = ", and does not retry"
 Services = tuple[tuple[str, str], ...]
 
 
@@ -122,8 +124,9 @@ class OfflineJudge(DrillComponent):
 
     def _judge_host(self, result: RecoveryAssessment) -> Iterator[Judgement]:
         host = result.host
-        later = self.drill.hosts.records[host].assess(self.site.inventory, host, self._today)
-        still_lost = {key for loss in (later.losses if later else ()) for key in loss.keys}
+        latest = self.drill.hosts.latest_results().get(host)
+        still_lost = {key for loss in (latest.losses if latest else ()) for key in loss.keys}
+        needed_restart = self._attribute_cured_losses(result, still_lost)
         for loss in result.losses:
             problem = loss.problem
             services = _services(host, (problem, *loss.consequences))
@@ -133,7 +136,10 @@ class OfflineJudge(DrillComponent):
                 yield self._ended_early(host, label, loss.reason)
                 continue
             paths = (loss.path, *loss.other_paths)
-            yield self._failure(host, label, paths, loss.reason, services).model_copy(
+            reason = with_new_error(loss.reason, problem, result.before, result.after)
+            retries = problem.key not in needed_restart
+            failure = self._failure(host, label, paths, reason, services, retries=retries)
+            yield failure.model_copy(
                 update={
                     "evidence": loss.evidence[:-1],  # the last line has the paths for all drills
                     "caused_by": came_back.NAME if problem.key in still_lost else "",
@@ -144,31 +150,59 @@ class OfflineJudge(DrillComponent):
         for service in _services(host, (problem for problem, _ in result.tolerated)):
             self._record(display_name(service[1]), Verdict.PASS, (service,))
 
+    def _attribute_cured_losses(self, during: RecoveryAssessment, still_lost: set[str]) -> set[str]:
+        """Blame the cut for each loss that outlasted it until a restart, and return their keys."""
+        host, states = during.host, self.drill.hosts
+        later = states.records[host].assess(self.site.inventory, host, self._today)
+        failed = {key for loss in during.losses for key in loss.keys}
+        causes, keys = {}, set[str]()
+        for loss in later.losses if later and not self.is_cut_short else ():
+            for service in self.broken_services.intersection(_services(host, (loss.problem,))):
+                if loss.problem.key not in still_lost:
+                    text = f"{display_name(service[1])} needs the internet{NO_RETRY}"
+                    reported_by = INVARIANT if loss.problem.key in failed else ""
+                    causes[loss.path] = came_back.LossCause(text, reported_by)
+                    keys.update(loss.keys)
+        states.attribute_losses(host, causes)
+        return keys
+
     def _judge_item(self, host: str, name: str, path: str, reason: str) -> Iterator[Judgement]:
         label, services = display_name(name), ((host, name),)
         if self.tolerates(path):
             self._record(label, Verdict.PASS, services)
         elif self.is_cut_short:
             yield self._ended_early(host, label, reason)
-        elif name in self.drill.unrecovered:  # it is down with the internet too
+        elif name in self.drill.unrecovered:  # the internet may not be the cause
             self._record(label, Verdict.FAIL, services)
-            reason = f"{label} has not recovered: {reason}"
+            reason += "; it was still down when the wait after the cut ended"
             yield Judgement(name=INVARIANT, target=host, verdict=Verdict.FAIL, reason=reason)
         else:
             yield self._failure(host, label, [path], reason, services)
 
-    def _failure(
-        self, host: str, label: str, paths: Sequence[str], reason: str, services: Services
+    def _failure(  # noqa: PLR0913
+        self,
+        host: str,
+        label: str,
+        paths: Sequence[str],
+        reason: str,
+        services: Services,
+        *,
+        retries: bool = True,
     ) -> Judgement:
         self._record(label, Verdict.FAIL, services)
         entries = ", ".join(f"'{OFFLINE_PREFIX}{path}'" for path in paths)
+        problem = f"{label} needs the internet"
+        advice = f"remove that dependency, or add to `tolerate:` {entries}"
+        if not retries:
+            problem += NO_RETRY
+            advice = f"remove that dependency; or make it retry, and add to `tolerate:` {entries}"
         return Judgement(
             name=INVARIANT,
             target=host,
             verdict=Verdict.FAIL,
-            reason=f"{label} needs the internet: {reason}",
+            reason=f"{problem}: {reason}",
             path=OFFLINE_PREFIX + paths[0],
-        ).with_fix(Fix.advice(f"remove that dependency, or add to `tolerate:` {entries}"))
+        ).with_fix(Fix.advice(advice))
 
     def _ended_early(self, host: str, label: str, reason: str) -> Judgement:
         reason = f"{label} may need more time than `max_duration:` allows: {reason}"

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import filterfalse
 
 from blackstart.drills.engine.clock import DrillAborted
-from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.duration_limit import GRACE_S, FaultDurationLimit
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.offline.judge import OfflineJudge
@@ -50,6 +50,8 @@ RENEWAL_S = EXPIRY_S / 6
 @dataclass
 class OfflineObserver(Measurement):
     """Compares the site with its baseline before the internet returns."""
+
+    is_judged_first = True
 
     _judge: OfflineJudge = field(init=False)
     _limit_at: float = math.inf
@@ -143,10 +145,21 @@ class OfflineObserver(Measurement):
             return error
 
     def on_reverted(self) -> None:
+        """Stop renewing the rules. What has failed during the cut gets only the hold time more."""
+        self.close()
+        judge, deadline = self._judge, self.site.clock.monotonic() + self.site.inventory.hold
+        if judge.is_cut_short:
+            return
+        failed = filterfalse(judge.tolerates, judge.declared)
+        self.drill.subject_deadlines = dict.fromkeys(failed, deadline)
+        for host, result in judge.hosts.items():
+            if isinstance(result, RecoveryAssessment):
+                keys = (key for loss in result.losses for key in loss.keys)
+                self.drill.hosts.item_deadlines[host] = dict.fromkeys(keys, deadline)
+
+    def close(self) -> None:
         """Stop renewing the rules."""
         self._renewals.close()
-
-    close = on_reverted
 
     def _deadline(self, budget_s: float) -> float:
         return self.drill.began_at + min(budget_s, self.drill.options.budget_s)
@@ -222,12 +235,18 @@ class OfflineObserver(Measurement):
         return starting
 
     def judge(self, evidence: DrillEvidence) -> Iterator[Judgement]:
-        """Fail for each local service or name that did not work during the cut."""
-        if cut := self.drill.plan.internet_cut:
-            yield from self._judge.judge(cut)
+        """Fail for each local service or name that did not work during the cut.
 
-    def on_judged(self) -> None:
-        """Restart the services that the cut broke, and that are still broken."""
-        if self.drill.ending is FaultEnding.COMPLETED:
+        The services that are still broken are restarted first, which shows whether the cut was the
+        cause. That hides no failure: the hosts and the facts were read before.
+        """
+        drill = self.drill
+        if cut := drill.plan.internet_cut:
             broken, started = self._judge.broken_services, {*self._judge.stopped}
-            BrokenServiceRestarter(self.drill, self._services, broken, started).run()
+            # The drill's next wait reports a halt.
+            with (
+                suppress(DrillAborted),
+                drill.clock.watching_abort_conditions(drill.abort_if_halted),
+            ):
+                BrokenServiceRestarter(drill, self._services, broken, started).run()
+            yield from self._judge.judge(cut)

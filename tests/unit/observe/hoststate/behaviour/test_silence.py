@@ -1,9 +1,12 @@
 """A service that wrote steadily, and stops without an error."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drills.engine.host_states import DrillHostStates
+from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.agent import behaviour_writes
 from blackstart.observe.hoststate.agent.behaviour_roles import WriteCounters
 from blackstart.observe.hoststate.assessment import assess
@@ -11,7 +14,11 @@ from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, StopPollingDecision, next_step
+from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
+from tests.support.drills.logs import log_without_files
+from tests.support.drills.state_reader import Host
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
+from tests.support.states.comparison_context import SITE
 
 RATE = {"per_second": 1, "interval_s": 1}
 ENDED = 20
@@ -97,6 +104,38 @@ def test_wait_outlasts_a_short_budget_so_that_silence_is_never_unproven():
             break
         at = round(step.at)
     assert outcome(result) == "warning"
+
+
+def test_progress_line_does_not_name_a_writer_and_has_the_true_time_left():
+    result, reader = compare({1: 1010}), SimpleNamespace(host="home")
+    policy = RecoveryWaitPolicy(deadline=300, hold_s=10, settle_s=1)
+    wait = HostRecoveryWaiter(reader, result.before, lambda _: result, policy, lambda: 1)
+    wait.add(TimestampedHostState(1, result.after, 1))
+    assert wait.describe() == "home to stay healthy for the hold time (at most 61s)"
+
+
+@pytest.mark.parametrize(("steady", "reads_at"), [(RATE, [1, 6]), (None, [])])
+def test_bystander_with_a_writer_is_read_during_the_hold_until_it_has_resumed(steady, reads_at):
+    box, reads = Host([200]), []
+    states = [read(0, 1000, steady=steady)]
+
+    def read_host(baseline=None, **_):
+        if baseline is not None:
+            reads.append(box.now - ENDED)
+            states.append(read(box.now, 1000 + box.now, states[-1]))
+        return states[-1]
+
+    box.read = read_host
+    readers = {"state_readers": {"box": box}, "guest_readers": {}, "kubernetes_reader": None}
+    site = SimpleNamespace(
+        inventory=parse(SITE, "s"), clock=box, twin=False, cluster_views=None, **readers
+    )
+    hosts = DrillHostStates(site, log_without_files())
+    hosts.read_baselines()
+    hosts.records["box"] = replace(hosts.records["box"], fault=FAULT)
+    for box.now in range(ENDED + 1, ENDED + 30):
+        hosts.read_during_hold({"another"})
+    assert reads == reads_at
 
 
 @pytest.mark.parametrize(

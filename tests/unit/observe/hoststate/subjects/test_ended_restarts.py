@@ -3,6 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.subjects.units import UNITS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import parse, unit, units
@@ -10,11 +11,12 @@ from tests.support.states.subject_cases import parse, unit, units
 LINE = "Restarted=[ {:.6f}] box systemd[1]: app.service: Scheduled restart job."
 
 
-def losses(*drills, **fields):
+def losses(*drills, fault=None, **fields):
     """Compare a service that was restarted five times in 20 minutes, the last two minutes ago."""
     before = state(**units({"app.service": unit()}, age_s=100))
     after = state(**units({"app.service": unit(restarts=5, age_s=120, **fields)}, age_s=1300))
-    changes = compare(before, after, StateComparisonOptions(recent_drills=drills))
+    after = after.model_copy(update={"taken_at": 1300})
+    changes = compare(before, after, StateComparisonOptions(recent_drills=drills, fault=fault))
     return [problem.text for problem in (*changes.lost, *changes.pending)]
 
 
@@ -28,6 +30,11 @@ def test_burst_of_restarts_is_no_slow_loop(gap_s, is_loop):
 @pytest.mark.parametrize(("drill", "is_loop"), [((150, 60), False), ((300, 200), True)])
 def test_service_that_has_run_since_a_drill_is_in_no_loop(drill, is_loop):
     assert bool(losses(drill)) == is_loop
+
+
+@pytest.mark.parametrize(("ended_at", "is_loop"), [(1175, False), (900, True)])
+def test_service_that_has_run_since_the_end_of_a_held_fault_is_in_no_loop(ended_at, is_loop):
+    assert bool(losses(fault=FaultWindow(100, ended_at))) == is_loop
 
 
 @pytest.mark.parametrize(
