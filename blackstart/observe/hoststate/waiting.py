@@ -183,4 +183,4 @@ class HostRecoveryWaiter:
             return f"{join_first_names(items, 3)} on {host}{left}: {awaited[0].text}"
         if certain:
             return f"the other services on {host} to stay healthy{left}"
-        return holding
+        return f"another read of {host}{left}" if unnamed else holding

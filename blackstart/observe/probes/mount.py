@@ -52,7 +52,7 @@ class MountProbe:
     max_rate_hz: float | None = MAX_QUESTIONS_HZ
     kind: str = "mount"
     user_runner: CommandRunner | None = None
-    round_trip_s: float = ROUND_TRIP_S
+    slowness: float = 1.0
     _thread: RequestThread = field(init=False)
     _paused_until: float = field(default=-math.inf, init=False)
 
@@ -62,7 +62,7 @@ class MountProbe:
     @property
     def timeout_s(self) -> float:
         """Return the timeout of the command on the host, plus one round trip."""
-        return self.bound_s + self.round_trip_s
+        return self.bound_s + ROUND_TRIP_S * self.slowness
 
     async def probe_once(self) -> ProbeResult:
         """Test the mount once. Raises ``ProbeBroken`` if the host lacks a required program."""

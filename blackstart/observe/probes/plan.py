@@ -21,7 +21,7 @@ from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.observe.probes import icmp, jump, maas, mount
+from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
 from blackstart.observe.probes.dns import MAX_QUERIES_HZ, DnsProbe
@@ -177,18 +177,18 @@ def _service_probes(
 def _mount_probes(inventory: Inventory, runner: CommandRunner) -> Iterator[Probe]:
     mounts = mounts_to_probe(inventory)
     rate_hz = RACK_QUESTIONS_HZ if inventory.rack else MAX_QUESTIONS_HZ
-    shared_by = Counter(declared.host for declared in mounts.values())
-    for name, declared in mounts.items():
+    shared_by = Counter(mount.host for mount in mounts.values())
+    for name, mount in mounts.items():
         yield MountProbe(
             f"mount {name}",
             subject("mount", name),
             runner,
-            declared.host,
-            declared.path,
+            mount.host,
+            mount.path,
             bound_s=math.ceil(inventory.probing.timeout),
-            max_rate_hz=rate_hz / shared_by[declared.host],
+            max_rate_hz=rate_hz / shared_by[mount.host],
             user_runner=without_sudo(runner),
-            round_trip_s=mount.ROUND_TRIP_S * timeout_factor(declared.host),
+            slowness=timeout_factor(mount.host),
         )
 
 

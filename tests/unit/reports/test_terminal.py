@@ -10,6 +10,7 @@ from rich.console import Console
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
 from blackstart.model.results.verdict import Verdict
+from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise
 from blackstart.reports.drill.terminal import DrillSummaryPrinter, _next_step, show
 from blackstart.runtime.invocation import repeating_options
@@ -183,11 +184,14 @@ def test_terminal_reporter_says_when_the_drill_summary_is_unavailable(tmp_path: 
 def test_suggested_rerun_command_selects_the_drill_by_name_and_repeats_the_inventory_options(
     tmp_path: Path,
 ) -> None:
-    lost = summarise(make(tmp_path, told.PASSED)).model_copy(
+    recorded = read_directory(make(tmp_path, told.PASSED))
+    lost = summarise(recorded.directory).model_copy(
         update={"verdict": Verdict.UNPROVEN, "test": "::test_node_reboot[pve1]"}
     )
     again = "blackstart drill -k 'test_node_reboot[pve1]'"
-    assert _next_step(lost).startswith(f"{again}  # ")
+    assert _next_step(recorded, lost).startswith(f"{again}  # ")
     home = lost.model_copy(update={"environment": {"kernel of a1": "6.12"}, "site": "home"})
     with repeating_options(inventory="home.yaml"):
-        assert _next_step(home).startswith(f"{again} --arm home --inventory home.yaml  # ")
+        assert _next_step(recorded, home).startswith(
+            f"{again} --arm home --inventory home.yaml  # "
+        )

@@ -137,7 +137,7 @@ async def test_refused_ssh_session_raises_probe_broken() -> None:
 
 
 @pytest.mark.extended
-async def test_mount_probe_runs_one_command_at_a_time_and_times_out_queued_requests(
+async def test_mount_probe_runs_one_command_at_a_time_and_times_out_the_waiting_samples(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "ROUND_TRIP_S", 0.2)

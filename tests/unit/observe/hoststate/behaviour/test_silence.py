@@ -111,7 +111,7 @@ def test_progress_line_does_not_name_a_writer_and_has_the_true_time_left():
     policy = RecoveryWaitPolicy(deadline=300, hold_s=10, settle_s=1)
     wait = HostRecoveryWaiter(reader, result.before, lambda _: result, policy, lambda: 1)
     wait.add(TimestampedHostState(1, result.after, 1))
-    assert wait.describe() == "home to stay healthy for the hold time (at most 61s)"
+    assert wait.describe() == "another read of home (at most 61s)"
 
 
 @pytest.mark.parametrize(("steady", "reads_at"), [(RATE, [1, 6]), (None, [])])
