@@ -18,7 +18,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.values.text import join_first
-from blackstart.pace import MAX_HOST_FACTOR, may_adapt_timeouts
+from blackstart.pace import MAX_HOST_FACTOR, may_adapt_timeouts, timeout_factor
 
 USUAL_START_MS = 2
 """The time to start a shell for which the normal timeouts suffice; an idle server takes half."""
@@ -41,7 +41,7 @@ _RESULT = re.compile(r"^([1-9]\d*) starts in (\d+) ms$", re.MULTILINE)
 
 
 def measure_hosts(runner: CommandRunner, hosts: Collection[str]) -> dict[str, int]:
-    """Return the factor for each host's timeouts; 1 for a host that cannot be measured."""
+    """Return the factor for each host's timeouts. It is never below a factor that applies now."""
     if not may_adapt_timeouts():
         return {}
     results = gather(
@@ -49,7 +49,10 @@ def measure_hosts(runner: CommandRunner, hosts: Collection[str]) -> dict[str, in
         workers=AT_ONCE,
         timeout_s=TIMEOUT_S * (len(hosts) // AT_ONCE + 1),
     )
-    return {host: result if isinstance(result, int) else 1 for host, result in results.items()}
+    return {
+        host: max(result if isinstance(result, int) else 1, timeout_factor(host))
+        for host, result in results.items()
+    }
 
 
 def _measure(runner: CommandRunner, host: str) -> int:

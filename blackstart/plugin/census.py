@@ -181,8 +181,9 @@ def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
         config.add_cleanup(stack.close)
         site = stack.enter_context(connect_site(config, declared, "checks"))
         if BOOT_WAIT in config.stash and config.stash[BOOT_WAIT](site):
-            stack.close()  # it has the census and the failed endpoints from during the boot
-            site = stack.enter_context(connect_site(config, declared, "checks"))
+            # It has the census and failed endpoints of the boot, but its slowness factors stay.
+            with stack.pop_all():
+                site = stack.enter_context(connect_site(config, declared, "checks"))
         census = getattr(site, "census", None)
     return SiteUnderCheck(
         declared, with_census_additions(declared, census) if census else declared, census, site

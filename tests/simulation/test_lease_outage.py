@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine.fault_proofs import FaultProofRecorder
 from blackstart.errors import Refusal, Rejected
+from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import SimulatedSiteState
@@ -72,8 +74,22 @@ def test_pass_names_the_hosts_that_lost_their_addresses(tmp_path: Path) -> None:
 def test_another_address_afterwards_fails_and_names_the_host(tmp_path: Path) -> None:
     harness, output = run(tmp_path, site(), purged={"k1": "10.0.0.222"})
     assert "addresses-return [k1] k1 lost 10.0.0.104" in reasons(harness, "fail")
-    assert "now has 10.0.0.222 instead of 10.0.0.104" in output
+    failures = [line for line in output.splitlines() if line.startswith("fail")]
+    assert len(failures) == 1
+    assert "moved from 10.0.0.104 to 10.0.0.222" in failures[0]
     assert "box lost 10.0.0.101" in output
+
+
+def test_service_that_stays_down_does_not_hide_a_client_that_has_moved(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def record_lost_service(proofs: FaultProofRecorder, _: object) -> None:
+        proofs.log.record_failure(EngineVerdictReason.NOT_HEALED, "dns2", "the proxy stayed down")
+
+    monkeypatch.setattr(FaultProofRecorder, "judge_repairs", record_lost_service)
+    _, output = run(tmp_path, site(), purged={"k1": "10.0.0.222"})
+    assert "the proxy stayed down" in output
+    assert "moved from 10.0.0.104" in output
 
 
 def test_consent_shorter_than_a_lease_says_what_is_untested(tmp_path: Path) -> None:

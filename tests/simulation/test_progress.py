@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from blackstart.drills.engine import DrillFailed
+from blackstart.drills.faults.base import FaultConfirmation, poll_until_proven
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
 from blackstart.practice.simulation.world import SimulatedSiteState
@@ -19,6 +22,7 @@ from tests.support.copies.upgrade_scenario import (
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness, Watcher
+from tests.support.sites.simulated import site_of
 
 pytestmark = pytest.mark.extended
 
@@ -41,12 +45,22 @@ def test_upgrade_rehearsal_progress_output_names_the_current_step(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     notes: list[str] = []
-    monkeypatch.setattr("blackstart.drills.engine.reminder.EVERY_S", 0.0)
+    monkeypatch.setattr("blackstart.drills.faults.reminder.EVERY_S", 0.0)
     monkeypatch.setattr(Watcher, "note", lambda _, text: notes.append(text))
     tried(Told(job="running 1"), drilled=True)
     prefix = "still waiting for the copy of box "
     steps = {it.removeprefix(prefix).partition(" (")[0] for it in notes if it.startswith(prefix)}
     assert steps >= {"to boot", "to stay up", "to finish the step 'install packages'"}
+
+
+def test_wait_for_a_proof_names_its_host_the_time_left_and_the_last_error() -> None:
+    lines: list[str] = []
+    site = replace(site_of(SimulatedSiteState(shared_site())), report_wait=lines.append)
+    failing = partial(FaultConfirmation, False, "named.service is failed")
+    poll_until_proven(site, failing, bound_s=70, host="a1")
+    assert lines == [
+        f"still waiting for a1 (at most {left}): named.service is failed" for left in ("40s", "10s")
+    ]
 
 
 def test_long_drill_wait_repeatedly_prints_the_awaited_condition_and_the_recovery_status(
@@ -55,7 +69,7 @@ def test_long_drill_wait_repeatedly_prints_the_awaited_condition_and_the_recover
     def never() -> bool:
         return False
 
-    monkeypatch.setattr("blackstart.drills.engine.reminder.EVERY_S", 2.0)
+    monkeypatch.setattr("blackstart.drills.faults.reminder.EVERY_S", 2.0)
     harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
     drill = harness.drill()
     with drill.fault(reboot("a1")):

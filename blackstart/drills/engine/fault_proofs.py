@@ -42,6 +42,7 @@ class FaultProofRecorder(DrillComponent):
     """Obtains and journals the proofs of a drill's first fault."""
 
     _guests_to_start: tuple[str, ...] = ()
+    _has_announced_wait = False
 
     def record_effect(self, proof: FaultConfirmation) -> None:
         """Record the result of ``Fault.prove_active``."""
@@ -91,7 +92,9 @@ class FaultProofRecorder(DrillComponent):
         plan = self.drill.plan
         if not isinstance(fault, SelfHealingFault):
             return True
-        self.log.waiting(f"waiting for {fault.target} to recover by itself, before the undo")
+        if not self._has_announced_wait:  # it is repeated after follow-up faults
+            self._has_announced_wait = True
+            self.log.waiting(f"waiting for {fault.target} to recover by itself, before the undo")
         proof = fault.prove_healed(self.site, plan)
         if proof.holds and side_effects(plan):
             others = prove_side_effects_ended(self.site, plan)

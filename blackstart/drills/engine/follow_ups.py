@@ -9,13 +9,12 @@ that is restarted without the internet stays open until the end, and its undo li
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 
 from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.engine.reminder import MessageThrottle
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.steady_state import describe_wait
 from blackstart.drills.faults.base import (
@@ -27,6 +26,7 @@ from blackstart.drills.faults.base import (
     SelfHealingFault,
 )
 from blackstart.drills.faults.planned_undo import undo_host
+from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.restore.judge import require_still_running
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.safety.open_faults import PLANNED
@@ -37,6 +37,7 @@ from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.probes.runner import ProbeRunner
 
@@ -91,11 +92,12 @@ class FollowUpFaultInjector:
     log: DrillLogWriter
     planned: Sequence[tuple[Fault, FaultPlan]]
     is_offline: bool = False
+    not_healed: dict[str, str] = field(default_factory=dict)
+    """The reason for each target that did not recover from its follow-up fault."""
     _renewals: ExitStack = field(default_factory=ExitStack)
     _begun: list[tuple[Fault, FaultPlan]] = field(default_factory=list)
     _injected: set[str] = field(default_factory=set)
     _ineffective: dict[str, str] = field(default_factory=dict)
-    _not_healed: dict[str, str] = field(default_factory=dict)
 
     def validate(self) -> None:
         """Raise ``UsageError`` if a fault cannot follow another one."""
@@ -124,7 +126,7 @@ class FollowUpFaultInjector:
     @property
     def renewed_clients(self) -> list[str]:
         """The hosts that were seen to renew their leases, and kept their addresses if nodes."""
-        failed = {*self._ineffective, *self._not_healed}
+        failed = {*self._ineffective, *self.not_healed}
         return [host for host in self.dhcp_clients if host in self._injected - failed]
 
     def inject(self, probes: ProbeRunnerProtocol, active_at: float, arm: DeadManArmer) -> None:
@@ -150,7 +152,7 @@ class FollowUpFaultInjector:
 
     def _may_inject(self, waiting: RequiredServiceWaiter, plan: FaultPlan) -> bool:
         """Wait for the services that a fault needs, and record the reason if it is skipped."""
-        missing = ", ".join(self._not_healed) or waiting.format_unrecovered(plan.waits_for_subjects)
+        missing = ", ".join(self.not_healed) or waiting.format_unrecovered(plan.waits_for_subjects)
         if missing:
             self._ineffective[plan.target] = (
                 f"the follow-up fault {plan.fault} was not injected, because {missing} did "
@@ -197,7 +199,7 @@ class FollowUpFaultInjector:
             if isinstance(fault, SelfHealingFault):
                 proof = self._confirm_healed(fault, plan)
                 if not proof.holds:
-                    self._not_healed[plan.target] = proof.detail
+                    self.not_healed[plan.target] = proof.detail
                     return
             rollback = FaultRollbackRunner(self.site, self.log, self.log.note)
             if rollback.revert(plan, fault).holds:
@@ -238,11 +240,15 @@ class FollowUpFaultInjector:
             return rollback.revert(plan, fault)
         return rollback.disarm_and_close(plan, "untouched")
 
-    def judge_failed_faults(self) -> None:
-        """Record a failure for each follow-up fault from which its target did not recover."""
-        for target, detail in self._not_healed.items():
-            reason = f"the target did not recover by itself: {detail}"
-            self.log.record_failure(EngineVerdictReason.NOT_HEALED, target, reason)
+    def judge_failed_faults(self) -> Iterator[Judgement]:
+        """Yield a failure for each follow-up fault from which its target did not recover."""
+        for target, detail in self.not_healed.items():
+            yield Judgement(
+                name=EngineVerdictReason.NOT_HEALED,
+                target=target,
+                verdict=Verdict.FAIL,
+                reason=f"the target did not recover by itself: {detail}",
+            )
 
     def judge_ineffective_faults(self) -> None:
         """Record an unproven judgement for each follow-up fault that was skipped or had no effect.

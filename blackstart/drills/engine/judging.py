@@ -10,7 +10,7 @@ only if every judgement is a pass.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from blackstart.drills.engine.context import DrillContext, FaultEnding
@@ -18,11 +18,14 @@ from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.dhcp_servers import restarts_dhcp_or_maas
+from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.engine.scenario_errors import is_failure, is_interruption, judge_error
+from blackstart.drills.invariants.addresses_stable import AddressesStableInvariant
 from blackstart.drills.invariants.base import DrillEvidence, Invariant, StateComparingInvariant
 from blackstart.drills.invariants.blast_radius import outages_outside_radius
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.drills.invariants.findings import explain_missing_targets
+from blackstart.drills.invariants.moved_addresses import AddressLosses, find_address_losses
 from blackstart.drills.invariants.never_down import never_all_down
 from blackstart.drills.invariants.no_oom_kills import NoOomKillsInvariant
 from blackstart.drills.invariants.nothing_else_changed import (
@@ -68,7 +71,8 @@ def _is_one_service_down(drill: DrillContext, problem: Judgement) -> bool:
     """Return whether MAAS or dnsmasq has lost a service, which must not hide their other ones."""
     reasons = (EngineVerdictReason.NOT_HEALED, EngineVerdictReason.NOT_REVERTED)
     is_down = problem.verdict is Verdict.FAIL and problem.name in reasons
-    return is_down and problem.target == drill.plan.target and restarts_dhcp_or_maas(drill.plan)
+    serves_dhcp = restarts_dhcp_or_maas(drill.plan) or stops_dhcp(drill.site.inventory, drill.plan)
+    return is_down and problem.target == drill.plan.target and serves_dhcp
 
 
 def judge_drill(
@@ -78,9 +82,11 @@ def judge_drill(
     evidence: DrillEvidence,
 ) -> None:
     """Judge the invariants, the hosts and the measurements, as far as the fault's ending allows."""
-    evaluator = InvariantEvaluator(drill.site, drill.log)
     for measurement in measurements:
         evidence = measurement.add_evidence(evidence)
+    evaluator = InvariantEvaluator(drill.site, drill.log)
+    if drill.ending is FaultEnding.COMPLETED and AddressesStableInvariant() in invariants:
+        evaluator = replace(evaluator, address_losses=find_address_losses(evidence))
     for measurement in measurements:
         if drill.ending in measurement.judged_endings and measurement.is_judged_first:
             evaluator.report_judgements(measurement.judge(evidence))
@@ -98,7 +104,7 @@ def judge_drill(
     if drill.ending is FaultEnding.COMPLETED:
         _judge_unrecovered(drill)
         drill.follow_ups.judge_ineffective_faults()
-    drill.follow_ups.judge_failed_faults()
+    evaluator.report_judgements(drill.follow_ups.judge_failed_faults())
 
 
 def _judge_unrecovered(drill: DrillContext) -> None:
@@ -117,6 +123,7 @@ class InvariantEvaluator:
 
     site: SiteDrivers
     log: DrillLogWriter
+    address_losses: AddressLosses = field(default_factory=AddressLosses)
 
     def judge_hosts_after_early_end(self, states: DrillHostStates) -> None:
         """Report damaged file systems and, if the drill has failed anyway, lost logins."""
@@ -128,7 +135,7 @@ class InvariantEvaluator:
 
     def report_judgements(self, judgements: Iterable[Judgement]) -> None:
         """Record and display judgements."""
-        for judgement in judgements:
+        for judgement in map(self.address_losses.attribute, judgements):
             self.log.record_judgement(judgement)
             self.log.note(
                 f"{judgement.verdict} {judgement.name} [{judgement.target}] {judgement.reason}"

@@ -10,16 +10,16 @@ from blackstart.drills.engine.measurements.base import Recovery
 from blackstart.drills.engine.preflight import (
     with_test_leases,
 )
-from blackstart.drills.engine.reminder import (
-    MessageThrottle,
-    wait_reporter,
-)
 from blackstart.drills.engine.settling import POLLERS, SettleWaiter
 from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
 from blackstart.drills.engine.undeclared import (
     compared_guests,
     migrated_guests,
     with_undeclared_containers,
+)
+from blackstart.drills.faults.reminder import (
+    MessageThrottle,
+    wait_reporter,
 )
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.time import Deadline

@@ -28,10 +28,6 @@ from blackstart.drills.engine.judging import (
 from blackstart.drills.engine.lockouts import reporting_lockouts
 from blackstart.drills.engine.measurements.base import Measurement, close_all
 from blackstart.drills.engine.recovery import collect_evidence, wait_for_hosts, wait_for_probes
-from blackstart.drills.engine.reminder import (
-    MessageThrottle,
-    describe_wait_condition,
-)
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.scenario_errors import (
     is_failure,
@@ -47,6 +43,10 @@ from blackstart.drills.faults.base import (
     SelfHealingFault,
 )
 from blackstart.drills.faults.power_loss import PowerCutConfirmation
+from blackstart.drills.faults.reminder import (
+    MessageThrottle,
+    describe_wait_condition,
+)
 from blackstart.drills.faults.restore.judge import (
     require_still_running,
     side_effects,
@@ -303,7 +303,9 @@ class DrillExecutor(DrillComponent):
             self.log.record_unreverted(plan.target, proof.detail)
         self._proofs.judge_repairs(rollback)
         for leftover in rollback.leftovers:
-            self.log.record_judgement(leftover)
+            is_rescue = leftover.target in drill.follow_ups.not_healed
+            cause = {"caused_by": EngineVerdictReason.NOT_HEALED} if is_rescue else {}
+            self.log.record_judgement(leftover.model_copy(update=cause))
 
     def _send_undo(self, rollback: FaultRollbackRunner) -> str:
         """Send the first fault's undo, journal its downtime, and return the undo's error if any."""

@@ -59,7 +59,7 @@ class RestoreAddressStep(UndoStep):
             f"ip -4 -o address show dev '{self.device}' permanent | grep -oF ' {self.address} '",
             f"the undo added {{}} to {self.device}; that address has no lease, and lasts only "
             "until the next boot",
-            "reserve it on the DHCP server, then restart the DHCP client",
+            "reserve it on the DHCP server; before the retest, renew the lease as root: {command}",
         )
 
     @property

@@ -14,9 +14,10 @@ from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkabl
 
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
+from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.steps import read_undo
 from blackstart.drivers.base import BackOn, SiteDrivers
-from blackstart.drivers.time import wait_for
+from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.internet_cut import InternetCut
@@ -28,6 +29,7 @@ from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriter
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.values.durations import format_time_left
 from blackstart.model.values.observed import stored_keys
 from blackstart.runtime.invocation import program_command
 
@@ -270,7 +272,8 @@ def poll_until_proven(  # noqa: PLR0913
     A ``DriverError`` counts as a negative proof, and drops the connection to ``host``. On a
     timeout, the result is an ``on_timeout`` whose detail is ``otherwise`` and the last detail seen.
     """
-    last = ""
+    last, deadline = "", Deadline.after(site.clock, bound_s)
+    remind = MessageThrottle(site.clock, site.report_wait)
 
     def poll_once() -> FaultConfirmation | None:
         nonlocal last
@@ -281,11 +284,11 @@ def poll_until_proven(  # noqa: PLR0913
                 site.runner.forget(host)
             proof = FaultConfirmation(False, str(error))
         last = proof.detail
-        return (
-            FaultConfirmation(proof.holds, last)
-            if proof.holds or isinstance(proof, FinalFaultConfirmation)
-            else None
-        )
+        if proof.holds or isinstance(proof, FinalFaultConfirmation):
+            return FaultConfirmation(proof.holds, last)
+        left = format_time_left(deadline.remaining_s())
+        remind(f"still waiting for {host or 'a confirmation'} ({left}): {last}")
+        return None
 
     proof = wait_for(site.clock, poll_once, bound_s=bound_s, poll_s=poll_s)
     return proof or on_timeout(False, f"{otherwise}: {last}" if otherwise else last)

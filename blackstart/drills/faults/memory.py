@@ -182,7 +182,7 @@ class GuestOomFault(_FillUntilOomFault):
         )
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
-        """Confirm that the kernel has OOM-killed a guest during the fault, and that it is down.
+        """Confirm that the kernel has OOM-killed a guest, or a process of a container guest.
 
         If something other than the kernel kills a guest, the wait ends at once, so that no further
         guests are killed.
@@ -198,7 +198,7 @@ class GuestOomFault(_FillUntilOomFault):
                 if kernel.boot_id != plan.state_before["boot_id"]:
                     return FinalFaultConfirmation(False, f"{self.target} has rebooted")
                 kills = [kill for kill in kernel.kills if kill.number > plan.state_before["newest"]]
-                taken = [kill for kill in kills if self._is_killed_guest_down(site, plan, kill)]
+                taken = [kill for kill in kills if self._has_hit_guest(site, plan, kill)]
                 # The kernel may log a kill just after this poll, so the next poll decides.
                 was_gone, gone = gone, count_guests(site, self.target) < plan.state_before["guests"]
             except DriverError as error:  # a host that is low on memory may respond late
@@ -211,11 +211,7 @@ class GuestOomFault(_FillUntilOomFault):
                     f"a guest on {self.target} stopped, but the kernel's OOM killer did not kill "
                     "it",
                 )
-            what = (
-                f"{kills[0].task}, but no guest is down"
-                if kills
-                else f"nothing within {bound_s:.0f} s"
-            )
+            what = f"{kills[0].task}, but no guest is down" if kills else "nothing"
             return FaultConfirmation(False, f"the kernel of {self.target} killed {what}")
 
         return poll_until_proven(site, check_guest_killed, bound_s=bound_s, host=self.target)
@@ -228,13 +224,13 @@ class GuestOomFault(_FillUntilOomFault):
         """Confirm nothing more: a kill cannot be undone early."""
         return FaultConfirmation(True, "the kernel's log has the kill")
 
-    def _is_killed_guest_down(
-        self, site: SiteDrivers, plan: FaultPlan, kill: OomKillRecord
-    ) -> bool:
-        """Return whether the kill stopped a guest; a container can survive losing a process."""
+    def _has_hit_guest(self, site: SiteDrivers, plan: FaultPlan, kill: OomKillRecord) -> bool:
+        """Return whether the kill stopped a virtual machine, or a process in a container."""
         for start in plan.undo:
             if isinstance(start, StartGuestStep) and kill.killed_process_of(start.vmid):
                 tool = TOOLS[start.tool]
+                if tool.kind == "lxc":  # it stays up, and its comparison shows what it has lost
+                    return True
                 status = tool.status.format(id=start.vmid)
                 result = site.runner.run(self.target, status, timeout_s=LOOK_TIMEOUT_S)
                 return result.ok and tool.stopped in result.stdout
@@ -247,8 +243,8 @@ class GuestOomFault(_FillUntilOomFault):
         )
         return FaultConfirmation(
             True,
-            f"the kernel of {self.target} killed {guests}: {taken[0].line}; no other guest or "
-            "service was tested",
+            f"the kernel of {self.target} killed {taken[0].task} of {guests}: {taken[0].line}; no "
+            "other guest or service was tested",
         )
 
 
@@ -320,9 +316,7 @@ class ServiceOomFault(_FillUntilOomFault):
             if victims is None:
                 return FinalFaultConfirmation(False, f"{self.target} has rebooted")
             if not victims:
-                return FaultConfirmation(
-                    False, f"no service or container was killed within {bound_s:.0f} s"
-                )
+                return FaultConfirmation(False, "no service or container was killed")
             killed = ", ".join(f"{kill.task} of {name}" for name, kill in victims.items())
             untested = _describe_untested(plan, victims)
             return FaultConfirmation(True, f"the kernel of {self.target} killed {killed}{untested}")

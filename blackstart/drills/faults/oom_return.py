@@ -53,7 +53,7 @@ def prove_victims_returned(site: SiteDrivers, plan: FaultPlan) -> FaultConfirmat
 
     def check_running() -> FaultConfirmation:
         down[:] = [step for step in down if not _is_running(site, host, step)]
-        return FaultConfirmation(not down, "")
+        return FaultConfirmation(not down, ", ".join(_label(site, host, step) for step in down))
 
     def free_memory() -> FaultConfirmation:
         run_undo_actions(site, plan, (step for step in plan.undo if not isinstance(step, _Start)))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.restore.roles import find_role_conflict
@@ -49,10 +50,12 @@ class UndoStepReverter:
             with suppress(DriverError):
                 run_undo_actions(site, plan, restore_steps(waiting))
             kinds = ", ".join(unwrap(action).kind for action in waiting or plan.undo)
-            state = f"undo not confirmed after {SETTLE_S:.0f} s" if waiting else "undo confirmed"
-            return FaultConfirmation(not waiting, f"{undo_host(plan)}: {state}: {kinds}")
+            state = "" if waiting else f"{undo_host(plan)}: undo confirmed: "
+            return FaultConfirmation(not waiting, state + kinds)
 
-        while not (proof := poll_until_proven(site, check_undone, bound_s=SETTLE_S)).holds:
+        late = f"{undo_host(plan)}: undo not confirmed after {SETTLE_S:.0f} s"
+        poll = partial(poll_until_proven, site, check_undone, bound_s=SETTLE_S, otherwise=late)
+        while not (proof := poll()).holds:
             if site.clock.monotonic() >= end or not self._is_undo_in_progress(site, plan, waiting):
                 break
         host, services = undo_host(plan), restore_steps(waiting)
@@ -127,7 +130,7 @@ def find_leftovers(site: SiteDrivers, plan: FaultPlan) -> Iterator[Judgement]:
                 target=host,
                 verdict=Verdict.FAIL,
                 reason=check.problem.format(", ".join(items)),
-            ).with_fix(Fix.advice(check.advice))
+            ).with_fix(Fix.advice(check.advice.format_map(plan.parameters)))
 
 
 def _command(site: SiteDrivers, host: str, action: UndoStep) -> str:

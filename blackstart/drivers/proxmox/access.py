@@ -42,6 +42,10 @@ ONE_CLUSTER = (
     "node its own inventory"
 )
 
+_UNRESOLVED_NODE = re.compile(r"(?:address lookup for|hostname lookup) '([^']+)'")
+"""Matches the error of a standalone node whose name has no address but loopback. A cluster member
+does not look its name up for this request (PVE::API2::Cluster)."""
+
 T = TypeVar("T")
 
 
@@ -51,7 +55,12 @@ def fetch_cluster_status(api: ProxmoxClientProtocol) -> list[Json]:
     A standalone node answers only for itself, so each of two such nodes lacks the other. Raises
     ``Rejected`` if a declared node is not a member, and other ``DriverError``s from the request.
     """
-    status = responses.require_object_list(api.get(STATUS), STATUS)
+    try:
+        status = responses.require_object_list(api.get(STATUS), STATUS)
+    except Rejected as error:
+        if not (match := _UNRESOLVED_NODE.search(str(error))):
+            raise
+        status = [{"type": "node", "name": match[1], "online": 1, "local": 1}]
     members = {str(it.get("name")) for it in status if it.get("type") == "node"}
     strangers = sorted(set(api.nodes) - members)
     if members and strangers:

@@ -34,6 +34,7 @@ class LeftoverCheck(NamedTuple):
     """A check for something that outlasts an undo, and changes what the next boot does.
 
     ``command`` prints a line for each such item, which replaces the ``{}`` in ``problem``.
+    ``advice`` may name the plan's parameters in braces.
     """
 
     command: str

@@ -51,9 +51,12 @@ class LostDhcpReservation:
     instead: tuple[str, ...]
     origin: str
 
-    def describe(self, name: str = "") -> str:
+    def describe(self, name: str = "", moved_to: str = "") -> str:
         """Explain the loss; ``name`` is the client's name in the inventory, if it has one."""
         who = f"{name} ({self.client})" if name else self.client
+        if moved_to:
+            lost = ", ".join(self.lost)
+            return f"{who} moved from {lost} to {moved_to}, because {self.origin} is gone"
         instead = f"gives it {', '.join(self.instead)}" if self.instead else "reserves none for it"
         return (
             f"{who} loses the address {', '.join(self.lost)} when its lease ends: DHCP now "

@@ -32,7 +32,7 @@ def _describe(key: str, service: MaasRackService | None) -> str:
     return f"MAAS reports {name} on {controller} as {service.status}{reason}"
 
 
-def _host_of(
+def controller_host(
     inventory: Inventory, racks: Sequence[MaasRackController], rack: MaasRackController
 ) -> str:
     """Return the inventory's name for the machine that runs a controller."""
@@ -50,7 +50,9 @@ def maas_racks_offering_addresses(
         if (offers := facts.dhcp_offers.get(server.interface))
         and str(server.address) in (offers.value or ())
     }
-    return {rack.hostname for rack in racks if _host_of(inventory, racks, rack) in offering_hosts}
+    return {
+        rack.hostname for rack in racks if controller_host(inventory, racks, rack) in offering_hosts
+    }
 
 
 def without_probed_services(
@@ -66,7 +68,7 @@ def without_probed_services(
     }
 
     def filtered(rack: MaasRackController) -> MaasRackController:
-        host = _host_of(inventory, racks, rack)
+        host = controller_host(inventory, racks, rack)
         omitted = {name for names, hosts in probed.items() if host in hosts for name in names}
         services = {name: state for name, state in rack.services.items() if name not in omitted}
         return rack.model_copy(update={"services": services})

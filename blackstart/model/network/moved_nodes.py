@@ -12,7 +12,7 @@ from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.network.node_nics import NodeAddressMode, node_nic
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.model.values.ip_addresses import family
+from blackstart.model.values.ip_addresses import addresses_of_mac, family
 from blackstart.model.values.observed import Record
 
 
@@ -93,6 +93,20 @@ def find_moved_node(
             reason if lease.mac == mac else "",
         )
     return None
+
+
+def new_address_of(facts: SiteFacts, mac: str, old: str, since: float) -> str:
+    """Return the address that a NIC has had instead of ``old`` since a Unix time, or nothing."""
+    for guest in facts.guests.values():
+        if addresses := addresses_of_mac(guest.interfaces.value or {}, mac):
+            others = (address for address in addresses if family(address) == family(old))
+            return "" if old in addresses else next(others, "")
+    leases = (
+        lease
+        for server in facts.dhcp.values()
+        for lease in _leases_since(server, since, facts.taken_at)
+    )
+    return {lease.mac: lease.address for lease in leases if lease.address != old}.get(mac, "")
 
 
 def _leases_since(server: DhcpFacts, since: float, now: float) -> Iterator[DhcpLease]:

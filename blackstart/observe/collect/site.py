@@ -62,6 +62,7 @@ from blackstart.observe.collect.host.state import (
 )
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.observe.collect.k3s import collect_k3s, unreadable_k3s
+from blackstart.observe.collect.maas_units import with_unit_states
 from blackstart.pace import paced
 
 WORKERS = 32
@@ -230,7 +231,13 @@ class SiteFactsCollector:
                 (partial(self._read_k3s, self.k3s), partial(unreadable_k3s, self.k3s)),
             )
         if self.maas is not None:
-            yield "api", "maas", (self.maas.observe, partial(unknown_record, MaasFacts, "maas"))
+            read = partial(self._read_maas, self.maas)
+            yield "api", "maas", (read, partial(unknown_record, MaasFacts, "maas"))
+
+    def _read_maas(self, maas: IpamProtocol) -> MaasFacts:
+        facts = maas.observe()
+        racks = derive_fact(facts.racks, partial(with_unit_states, self.inventory, self.runner))
+        return facts.model_copy(update={"racks": racks})
 
     def _deferred_ssh_read(
         self, read: Callable[..., Any], what: object, **more: object

@@ -21,6 +21,7 @@ from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
+from blackstart.observe.collect.maas_units import with_unit_states
 from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe
@@ -53,7 +54,7 @@ def probes_for(
         *host_probes(inventory, runner, tunnels),
         *_dns_probes(inventory, tunnels),
         *_dhcp_probes(inventory),
-        *([_maas_probe(inventory, maas_controllers)] if maas_controllers else []),
+        *([_maas_probe(inventory, runner, maas_controllers)] if maas_controllers else []),
         *_service_probes(inventory, resolve_path, tunnels),
         *_mount_probes(inventory, runner),
     ]
@@ -136,9 +137,12 @@ def _dhcp_probes(inventory: Inventory) -> Iterator[Probe]:
         )
 
 
-def _maas_probe(inventory: Inventory, read: Callable[[], Iterable[MaasRackController]]) -> Probe:
+def _maas_probe(
+    inventory: Inventory, runner: CommandRunner, read: Callable[[], Iterable[MaasRackController]]
+) -> Probe:
+    runner = without_sudo(runner)
     request = maas.MaasHealthRequest(
-        lambda: without_probed_services(inventory, read()),
+        lambda: with_unit_states(inventory, runner, without_probed_services(inventory, read())),
         partial(tolerates, inventory, time.time()),
     )
     timeout_s = max(maas.TIMEOUT_S * timeout_factor(), inventory.probing.timeout)

@@ -292,7 +292,9 @@ def _problem_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[L
     first = root_causes_first(deciding, recorded.subjects, summary.probes)[:1]
     wrong.sort(key=lambda judgement: judgement not in first)
     wrong = [item for item in wrong if item.name != EngineVerdictReason.SAME_TEST]
-    wrong = [judgement for judgement in wrong if not judgement.caused_by]
+    # The owner must remove what the undo has left, even after repairing its cause.
+    leftover = EngineVerdictReason.LEFT_BEHIND
+    wrong = [result for result in wrong if not result.caused_by or result.name == leftover]
     if _only_error_in_simulation(summary):
         wrong = []
     by_reason: dict[tuple[Verdict, str, str], list[str]] = {}

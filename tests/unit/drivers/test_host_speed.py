@@ -61,6 +61,12 @@ def test_factor_follows_the_time_to_start_a_process_up_to_a_maximum(output, fact
     assert measure_hosts(Recorder(output), ["box"]) == {"box": factor}
 
 
+def test_second_measurement_keeps_the_larger_factor_of_each_host():
+    with longer_timeouts(FACTORS):
+        factors = measure_hosts(Recorder("100 starts in 1000 ms"), FACTORS)
+    assert factors == {"slow": 8, "fast": 5}
+
+
 def test_real_shell_that_starts_slowly_is_measured_as_slow(tmp_path, monkeypatch):
     (tmp_path / "sh").write_text(f'#!/bin/sh\nsleep 0.02; exec {shutil.which("sh")} "$@"\n')
     (tmp_path / "sh").chmod(0o755)

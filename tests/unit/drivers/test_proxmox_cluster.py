@@ -93,6 +93,15 @@ class TestTasks:
         assert ProxmoxClusterReader(api).running_tasks().error == "cluster/status lists no nodes"
 
 
+def test_standalone_node_whose_name_resolves_to_loopback_is_still_online(
+    node: Server, api: ProxmoxApiClient
+) -> None:
+    node.answers[STATUS] = Reply(500, "address lookup for 'pve1' did not find any IP address")
+    assert ProxmoxClusterReader(api).online().value == ("pve1",)
+    node.answers[STATUS] = Reply(500, "ipcc_send_rec[1] failed: Connection refused")
+    assert ProxmoxClusterReader(api).online().value is None
+
+
 class TestANodeThatIsOffline:
     """Its tasks and stores are in no list, and may be anything."""
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from blackstart.drills.engine.measurements.base import Measurement
-from blackstart.drills.engine.reminder import wait_reporter
+from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.drivers.time import wait_for
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.subjects import host_of_subject, subjects_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
-from blackstart.drills.engine.reminder import MessageThrottle
+from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.safety.options import ProgressMessage
 from blackstart.errors import Refusal

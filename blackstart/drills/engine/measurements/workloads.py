@@ -14,7 +14,7 @@ from math import inf
 
 from blackstart.drills.engine.context import FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
-from blackstart.drills.engine.reminder import MessageThrottle
+from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.safety.open_canaries import PLANNED, REMOVED, CanaryLocation
 from blackstart.drills.workloads.canary import TIMEOUT_S, CanaryClient, directory_name

@@ -27,7 +27,12 @@ from blackstart.errors import Rejected
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.table import kind_of
 from blackstart.model.faults.undo import StartUnitStep
-from blackstart.model.hosts.service_units import MAAS_AGENT, MAAS_DHCP
+from blackstart.model.hosts.service_units import (
+    MAAS_AGENT,
+    MAAS_CONTROLLERS,
+    MAAS_DEB_UNITS,
+    MAAS_DHCP,
+)
 from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.logs import read_failure_reason
@@ -36,6 +41,8 @@ from blackstart.pace import paced
 
 IDLE_S = paced(30.0)
 """Seconds to wait for a service while nothing is starting."""
+MAAS_IDLE_S = paced(90.0)
+"""The same for a unit of MAAS, whose monitor first runs up to 40 s late, and then every 30 s."""
 STARTING_S = paced(300.0)
 """Seconds to wait in all."""
 
@@ -65,9 +72,15 @@ def find_repairs(plan: FaultPlan, started: Iterable[RestoreStepStatus]) -> list[
         status.step.service
         for status in started
         if status.step.service and status.needed_attempt > expected_starts(plan, status.step)
-        # MAAS starts these again if they fail while its region controller is still starting.
-        if status.step.service.name not in (MAAS_AGENT, *MAAS_DHCP)
+        if not _is_started_by_maas(plan, status.step.service)
     ]
+
+
+def _is_started_by_maas(plan: FaultPlan, service: ServiceReference) -> bool:
+    """Return whether MAAS's monitor starts a unit, which MAAS may stop again while it starts."""
+    if {*MAAS_CONTROLLERS}.isdisjoint(plan.stopped_units):
+        return service.name in (MAAS_AGENT, *MAAS_DHCP)
+    return service.name in MAAS_DEB_UNITS and service.name not in MAAS_CONTROLLERS
 
 
 def require_still_running(site: SiteDrivers, plan: FaultPlan) -> None:
@@ -96,8 +109,11 @@ def prove_side_effects_ended(site: SiteDrivers, plan: FaultPlan) -> FaultConfirm
             )
         if any(_is_returning(site, host, status) for status in pending):
             active_at = site.clock.monotonic()
-        is_idle = site.clock.monotonic() - active_at >= IDLE_S
-        return (FinalFaultConfirmation if is_idle else FaultConfirmation)(False, "")
+        services = [status.step.service for status in pending if status.step.service]
+        awaits_maas = any(_is_started_by_maas(plan, service) for service in services)
+        is_idle = site.clock.monotonic() - active_at >= (MAAS_IDLE_S if awaits_maas else IDLE_S)
+        detail = f"not running yet: {', '.join(service.label for service in services)}"
+        return (FinalFaultConfirmation if is_idle else FaultConfirmation)(False, detail)
 
     proof = poll_until_proven(site, check_running, bound_s=STARTING_S, host=host)
     if proof.holds:

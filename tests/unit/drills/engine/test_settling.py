@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.drills.engine import settling
-from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.engine.settling import MAX_LISTED, SettleWaiter
+from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.model.network.maas_names import lost_maas_names
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import facts, lost, seen, site

@@ -160,13 +160,13 @@ class TestUntilOom:
         shell.rules["/dev/kmsg"] = kernel(oom(450, group))
         proof = fault.prove_active(site, plan)
         assert proof.holds
-        assert f"killed {name}: oom-kill:" in proof.detail
+        assert f" of {name}: oom-kill:" in proof.detail
         assert group in proof.detail
 
     @pytest.mark.parametrize(
         ("kills", "said"),
         [
-            ((), "killed nothing within"),
+            ((), "killed nothing"),
             ((oom(399, "/qemu.slice/101.scope"),), "killed nothing"),
             ((oom(450, "/system.slice/pvedaemon.service", "perl"),), "killed perl, but no guest"),
             ((oom(450, "/system.slice/blackstart-fill-memory.service", "head"),), "killed head"),
@@ -197,6 +197,15 @@ class TestUntilOom:
         plan = fault.plan(site)
         shell.rules["/dev/kmsg"] = kernel(oom(450, "/qemu.slice/101.scope"))
         assert not fault.prove_active(site, plan).holds
+
+    def test_oom_fault_is_confirmed_when_a_container_survives_the_kill_of_its_process(self) -> None:
+        site, shell = scripted(rules(pct="status: running\n"))
+        fault = fill_memory_until_oom("a1")
+        plan = fault.plan(site)
+        shell.rules["/dev/kmsg"] = kernel(oom(450, "/lxc/102/ns/system.slice/db.service", "redis"))
+        proof = fault.prove_active(site, plan)
+        assert proof.holds
+        assert "killed redis of box" in proof.detail
 
     def test_oom_fault_is_not_confirmed_after_the_host_rebooted(self) -> None:
         site, shell = scripted(rules())

@@ -14,7 +14,12 @@ from blackstart.drills.faults.base import PLAN
 from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import RunningWorkloads
 from blackstart.drills.faults.planned_undo import UndoStepReverter
-from blackstart.drills.faults.restore.judge import prove_side_effects_ended, require_still_running
+from blackstart.drills.faults.restore.judge import (
+    find_repairs,
+    prove_side_effects_ended,
+    require_still_running,
+    side_effects,
+)
 from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
@@ -101,6 +106,26 @@ def test_deadman_restores_the_engine_and_its_containers(host):
     host.stop("docker.service", "web", "sidecar", "import")
     assert [host.run_deadman(plan) for _ in range(2)] == [False, True]
     assert host.starts == ["docker.service", "web", "sidecar"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("start_s", "holds"), [(65, True), (200, False)])
+def test_unit_of_maas_is_awaited_until_its_monitor_has_run(tmp_path, start_s, holds):
+    units = Host().unit("maas-rackd", "rackd", RequiredBy="maas-proxy.service")
+    host = EngineHost(tmp_path, units.unit("maas-proxy", "squid"))
+    plan = stored_plan(host, stop_unit(ServiceTarget("box", "maas-rackd", "unit")))
+    host.stop("maas-proxy.service")
+    run, start_at = host.run, host.site.clock.monotonic() + start_s
+
+    def run_beside_monitor(*args, **options):
+        if host.site.clock.monotonic() >= start_at:
+            (host.root / "up/maas-proxy.service").touch()
+        return run(*args, **options)
+
+    host.run = run_beside_monitor
+    assert prove_side_effects_ended(host.site, plan).holds is holds
+    restarted = [SimpleNamespace(step=step, needed_attempt=1) for step in side_effects(plan)]
+    assert (len(restarted), find_repairs(plan, restarted)) == (1, [])
 
 
 def test_fault_is_not_injected_if_a_service_has_stopped_since_the_plan(host):

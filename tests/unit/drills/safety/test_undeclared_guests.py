@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.engine.settling import SettleWaiter
 from blackstart.drills.engine.undeclared import (
     add_running_guests_to_plan,
@@ -22,6 +21,7 @@ from blackstart.drills.engine.undeclared import (
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.memory import fill_memory_until_oom
 from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable
 from blackstart.model.site.inventory import Inventory

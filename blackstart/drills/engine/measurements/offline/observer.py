@@ -19,11 +19,11 @@ from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.offline.judge import OfflineJudge
 from blackstart.drills.engine.measurements.offline.restarts import BrokenServiceRestarter
 from blackstart.drills.engine.measurements.offline.targets import declared_losses
-from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.faults.internet.bypass import find_bypassing
 from blackstart.drills.faults.internet.steps import EXPIRY_S, CutInternetStep
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.registry import changes_of
+from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.drills.faults.restore.status import read_statuses
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.invariants.base import DrillEvidence

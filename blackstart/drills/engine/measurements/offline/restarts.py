@@ -10,8 +10,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from blackstart.drills.engine.context import DrillComponent
-from blackstart.drills.engine.reminder import wait_reporter
 from blackstart.drills.engine.rollback import FaultRollbackRunner
+from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.service_target import service_label
