@@ -30,7 +30,7 @@ from one_host import ADDRESS, HOLD_S, STARTS_S, one_host
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.summary import DrillSummary, stored_summary
 
-GOAL_S = 3.0
+GOAL_S, VERDICT_GOAL_S = 3.0, 15.0
 ROUNDS = 1 if results.SHORT else 5
 BOUND_S = 600
 BY_HAND = f"""\
@@ -107,6 +107,13 @@ def elapsed_s(prefix: Sequence[str], *words: str) -> float:
     return time.monotonic() - began
 
 
+def injection_to_verdict_s(directory: Path) -> float:
+    """Return the seconds from a drill's injection to its verdict."""
+    drill = stored_summary(directory)
+    assert drill.marks.injected_at is not None
+    return drill.began_at + drill.duration_s - drill.marks.injected_at
+
+
 def of_one_host() -> dict[str, Any]:
     """The same of a host as fast as this computer, and what the whole commands take beyond it."""
     ours, by_hand = [], []
@@ -118,8 +125,11 @@ def of_one_host() -> dict[str, Any]:
             by_hand.append(
                 elapsed_s(prefix, "pytest", "-pno:blackstart", "test_by_hand.py") - STARTS_S
             )
-        result = of(sorted((site / "reports/drills").iterdir()))
+        directories = sorted((site / "reports/drills").iterdir())
+        result = of(directories)
+        verdicts = [injection_to_verdict_s(path) - STARTS_S - HOLD_S for path in directories]
     assert result is not None, "every drill has passed"
+    result |= {"verdict_s": round(max(verdicts), 1), "verdict_goal_s": VERDICT_GOAL_S}
     return result | {"command_s": round(median(ours), 1), "by_hand_s": round(median(by_hand), 1)}
 
 

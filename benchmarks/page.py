@@ -208,6 +208,10 @@ def overhead(result: dict[str, Any]) -> Iterator[str]:
     yield "\nOn the single host, the whole command, including startup and the report, adds"
     yield f"{ratio:.1f} times as much as a minimal script using fabric and tenacity in the same"
     yield "run. That script has no guards, undo or evidence."
+    yield f"\nFrom the injection to the verdict, its slowest drill took {one['verdict_s']:.1f} s"
+    yield "longer than the service's known start time and the hold time together."
+    limit_s = one["verdict_goal_s"]
+    yield goal(f"at most {limit_s:.0f} s", one["verdict_s"] <= limit_s, "see the phases above")
     host = median(one["rounds"])
     why = f"{host:.0f} s on a normal host. A drill must observe a steady state for 3 s"
     why += " before the fault; the rest is spent on guards and waiting for the next probe sample"

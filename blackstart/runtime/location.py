@@ -105,7 +105,9 @@ def caller_prefix() -> list[str]:
 
 def caller_environment() -> dict[str, str]:
     """Return the environment without the variables that sudo added."""
-    return {key: value for key, value in os.environ.items() if not key.startswith("SUDO_")}
+    # Other names with this prefix belong to the user, such as a secret in SUDO_PASSWORD.
+    added = {f"SUDO_{name}" for name in ("COMMAND", "GID", "HOME", "TTY", "UID", "USER")}
+    return {key: value for key, value in os.environ.items() if key not in added}
 
 
 def give_to_caller(*paths: Path) -> None:

@@ -76,6 +76,8 @@ def test_another_address_afterwards_fails_and_names_the_host(tmp_path: Path) -> 
     assert "addresses-return [k1] k1 lost 10.0.0.104" in reasons(harness, "fail")
     failures = [line for line in output.splitlines() if line.startswith("fail")]
     assert len(failures) == 1
+    (ended,) = harness.journal().of("recover.end")
+    assert ended.data["lost"] == {"k1": "k1 has moved from 10.0.0.104 to 10.0.0.222"}
     assert "moved from 10.0.0.104 to 10.0.0.222" in failures[0]
     assert "box lost 10.0.0.101" in output
 

@@ -81,8 +81,8 @@ class DrillContext:
     recovery_ended_at: float = 0.0
     """When the wait for the probes ended. ``unrecovered`` are the subjects that it gave up on."""
     unrecovered: tuple[str, ...] = ()
-    stopped_guests: tuple[str, ...] = ()
-    """The guests that are still stopped, although their hypervisor has started all others."""
+    lost_guests: tuple[str, ...] = ()
+    """The guests that their hypervisor did not start, or that have moved to another address."""
     snapshot_after: SiteFacts | None = None
 
     @property

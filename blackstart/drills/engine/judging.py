@@ -174,7 +174,7 @@ class InvariantEvaluator:
         noted = apply_tolerances(differences, evidence.inventory.tolerate, today)
         judged = judge_hosts(evidence.inventory, hosts, today, twin=evidence.ran_on_twins)
         noted += tuple(difference for _, table in judged for difference in _as_differences(table))
-        tables = [table for _, table in judged]
+        tables = [self.address_losses.without_warnings(table) for _, table in judged]
         tables += (
             HostStateDiff(host=node, uncompared=(WATCHED_ONLY,))
             for node in nodes_without_login(evidence.inventory)

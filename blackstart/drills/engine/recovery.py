@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
 from blackstart.drills.engine.measurements.base import Recovery
+from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.engine.preflight import (
     with_test_leases,
 )
@@ -23,7 +25,9 @@ from blackstart.drills.faults.reminder import (
 )
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.time import Deadline
-from blackstart.model.outages.subjects import subjects_of
+from blackstart.errors import DriverError
+from blackstart.model.network.moved_nodes import other_address
+from blackstart.model.outages.subjects import subject, subjects_of
 from blackstart.pace import paced
 
 TWIN_GRACE_S = paced(90.0)
@@ -49,7 +53,7 @@ def wait_for_probes(drill: DrillContext) -> float | None:
             drill.probes.session,
             site.inventory.hold,
             report_progress,
-            lambda: find_guests_left_stopped(site, drill.plan.nodes_down, drill.began_wall),
+            lambda: _find_lost_guests(drill),
             {
                 **_subject_deadlines(drill, counted_from + site.inventory.hold),
                 **drill.subject_deadlines,
@@ -62,10 +66,28 @@ def wait_for_probes(drill: DrillContext) -> float | None:
         result = waiter.run(deadline.remaining_s(), reverted_at=clock.monotonic())
         drill.log.write("recover.end", missing=result.missing, lost=dict(result.lost))
         drill.unrecovered = result.missing
-        drill.stopped_guests = tuple(result.lost)
+        drill.lost_guests = tuple(result.lost)
         for reason in result.lost.values():
             drill.log.note(reason)
     return result.confirmed_at
+
+
+def _find_lost_guests(drill: DrillContext) -> dict[str, str]:
+    """Describe the guests that will not start, and those to which DHCP gave another address."""
+    site, probes = drill.site, drill.probes.session
+    lost = find_guests_left_stopped(site, drill.plan.nodes_down, drill.began_wall)
+    has_new_leases = drill.follow_ups.dhcp_clients or stops_dhcp(site.inventory, drill.plan)
+    silent = {
+        name: guest
+        for name, guest in site.inventory.guests.items()
+        if has_new_leases and guest.running and probes.held(subject("guest", name)) is None
+    }
+    with suppress(DriverError):
+        for name, facts in site.guests.observe().items() if silent else ():
+            guest, before = silent.get(name), drill.before.guests.get(name)
+            if guest and (address := other_address(facts, guest.mac, str(guest.address), before)):
+                lost[name] = f"{name} has moved from {guest.address} to {address}"
+    return lost
 
 
 def wait_for_hosts(drill: DrillContext) -> Recovery:
@@ -76,12 +98,12 @@ def wait_for_hosts(drill: DrillContext) -> Recovery:
     """
     counted_from = drill.recovery_ended_at if drill.site.twin else drill.began_at + drill.downtime_s
     deadlines = {
-        subject.partition("/")[2]: at
-        for subject, at in _subject_deadlines(drill, counted_from).items()
-        if subject.startswith(("node/", "guest/"))
+        name.partition("/")[2]: at
+        for name, at in _subject_deadlines(drill, counted_from).items()
+        if name.startswith(("node/", "guest/"))
     }
-    # Their hypervisor has finished starting guests, so the rest of their budget cannot help.
-    deadlines |= dict.fromkeys(drill.stopped_guests, counted_from)
+    # These losses are final, so the rest of their budgets cannot help.
+    deadlines |= dict.fromkeys((*drill.lost_guests, *drill.follow_ups.not_healed), counted_from)
     listener = drill.site.offer_listener
     is_listening_valid = False
     if listener is not None:

@@ -17,6 +17,7 @@ from blackstart.model.network.address_reservations import reservation_fix
 from blackstart.model.network.dhcp_assignments import LostDhcpReservation, lost_addresses
 from blackstart.model.network.moved_nodes import new_address_of
 from blackstart.model.results.fixes import Fix
+from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -57,6 +58,15 @@ class AddressLosses:
         if name in self.explained or (loss and loss.address and is_own):
             return judgement.model_copy(update={"caused_by": _INVARIANT.name})
         return judgement
+
+    def without_warnings(self, table: HostStateDiff) -> HostStateDiff:
+        """Return a host's comparison without the warnings that its new address has caused."""
+        if table.host not in self.machines:
+            return table
+        rows = (
+            row for row in table.rows if row.result != "warning" or not _OF_NETWORK.match(row.path)
+        )
+        return table.model_copy(update={"rows": tuple(rows)})
 
 
 def find_address_losses(evidence: DrillEvidence) -> AddressLosses:

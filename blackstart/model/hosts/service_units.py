@@ -2,6 +2,7 @@
 
 MAAS_SNAP = ("snap.maas.pebble.service", "snap.maas.supervisor.service")
 MAAS_CONTROLLERS = ("maas-regiond.service", "maas-rackd.service")
+"""On one host, whichever starts first monitors the network, with its helpers and port 5240/udp."""
 MAAS_DHCP = ("maas-dhcpd.service", "maas-dhcpd6.service")
 MAAS_AGENT = "maas-agent.service"
 MAAS_DEB_UNITS = (

@@ -150,6 +150,8 @@ def _describe_unsaved_address(row: GuestAddressRow) -> AddressFinding | Unproven
         f"reserve {row.declared} for {row.mac} on the DHCP server and renew the lease, or add the "
         f"address to the network configuration of {row.guest}"
     )
+    if row.reservation_fix:
+        fix = with_shell_comment(row.reservation_fix, f"then renew the lease on {row.guest}")
     return AddressFinding(kind="disagrees", subject=row.guest, text=text, fix=fix)
 
 

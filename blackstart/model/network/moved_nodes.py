@@ -5,13 +5,14 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass
+from ipaddress import ip_address
 
 from blackstart.model.network.address_cells import non_maas_dhcp_servers
 from blackstart.model.network.dhcp_assignments import fixed_addresses
 from blackstart.model.network.dhcp_facts import DhcpFacts, DhcpLease
 from blackstart.model.network.node_nics import NodeAddressMode, node_nic
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.model.snapshots.facts import GuestFacts, SiteFacts
 from blackstart.model.values.ip_addresses import addresses_of_mac, family
 from blackstart.model.values.observed import Record
 
@@ -95,12 +96,23 @@ def find_moved_node(
     return None
 
 
+def other_address(guest: GuestFacts, mac: str, old: str, before: GuestFacts | None = None) -> str:
+    """Return the address that a guest's NIC has instead of ``old``, or an empty string.
+
+    An address that the NIC already had in ``before`` is no replacement.
+    """
+    addresses = addresses_of_mac(guest.interfaces.value or {}, mac)
+    earlier = addresses_of_mac(before.interfaces.value or {}, mac) if before else ()
+    others = (new for new in addresses if family(new) == family(old) and new not in earlier)
+    usable = (address for address in others if not ip_address(address).is_link_local)
+    return "" if old in addresses else next(usable, "")
+
+
 def new_address_of(facts: SiteFacts, mac: str, old: str, since: float) -> str:
     """Return the address that a NIC has had instead of ``old`` since a Unix time, or nothing."""
     for guest in facts.guests.values():
-        if addresses := addresses_of_mac(guest.interfaces.value or {}, mac):
-            others = (address for address in addresses if family(address) == family(old))
-            return "" if old in addresses else next(others, "")
+        if addresses_of_mac(guest.interfaces.value or {}, mac):
+            return other_address(guest, mac, old)
     leases = (
         lease
         for server in facts.dhcp.values()

@@ -50,6 +50,7 @@ def node_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> 
         *_reported_address_cells(inventory, facts, name, nic),
         *_dns_cells(inventory, facts, nic),
     ]
+    is_reservable = is_compared or bool(nic.other_leases)
     return GuestAddressRow(
         guest=name,
         kind="node",
@@ -59,7 +60,7 @@ def node_address_book_row(inventory: Inventory, facts: SiteFacts, name: str) -> 
         cells=tuple(cells),
         is_compared=is_compared,
         other_leases=nic.other_leases,
-        reservation_fix=reservation_fix(inventory, facts, name, nic.mac) if is_compared else "",
+        reservation_fix=reservation_fix(inventory, facts, name, nic.mac) if is_reservable else "",
     )
 
 

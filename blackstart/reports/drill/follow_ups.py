@@ -41,17 +41,22 @@ def read_follow_ups(journal: ParsedDrillJournal) -> list[FollowUp]:
     ]
 
 
+def first_fault_outages(probe: ProbeOutcome, follow_ups: Sequence[FollowUp]) -> list[ProbeOutage]:
+    """Return a probe's outages without those of the follow-up faults."""
+    return [
+        outage
+        for outage in probe.outages
+        if not any(fault.has_caused(probe, outage) for fault in follow_ups)
+    ]
+
+
 def recovered_from_first_fault_at(
     probe: ProbeOutcome, follow_ups: Sequence[FollowUp], injected_at: float
 ) -> float | None:
     """Return when a recovered probe's last outage ended, without those of the follow-up faults."""
     if not follow_ups:
         return probe.recovered_at
-    ends = (
-        outage.ended_at
-        for outage in probe.outages
-        if not any(fault.has_caused(probe, outage) for fault in follow_ups)
-    )
+    ends = (outage.ended_at for outage in first_fault_outages(probe, follow_ups))
     return max((at for at in ends if at is not None and at > injected_at), default=None)
 
 
@@ -68,4 +73,4 @@ def describe_follow_ups(
         ]
         if ends:
             took = format_duration(max(max(ends) - fault.injected_at, 0.0))
-            yield f"{fault.title} recovered in {took}, which the recovery time does not count"
+            yield f"{fault.title}: back after {took}, which the recovery time does not count"

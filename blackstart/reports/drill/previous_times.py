@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -32,7 +32,12 @@ from blackstart.predict.forecast.model import (
     PastDrill,
 )
 from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
-from blackstart.reports.drill.follow_ups import read_follow_ups, recovered_from_first_fault_at
+from blackstart.reports.drill.follow_ups import (
+    FollowUp,
+    first_fault_outages,
+    read_follow_ups,
+    recovered_from_first_fault_at,
+)
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, DrillSummary
 
@@ -179,7 +184,9 @@ def past_drill(summary: DrillSummary, directory: Path) -> PastDrill | None:
     plan, ended = planned[0].data["plan"], entries.of("recover.end")
     missing = ended[-1].data.get("missing", ()) if ended else ()
     copies = _restored_copy_times(summary, entries)
-    seen, stayed_up = _outages_by_subject(summary, injected_at, frozenset(missing))
+    seen, stayed_up = _outages_by_subject(
+        summary, injected_at, frozenset(missing), read_follow_ups(entries)
+    )
     seen |= _last_service_outages(summary)
     forecast = None
     with suppress(ValidationError):  # written by another version
@@ -210,7 +217,10 @@ def past_drill(summary: DrillSummary, directory: Path) -> PastDrill | None:
 
 
 def _outages_by_subject(
-    summary: DrillSummary, injected_at: float, missing: frozenset[str]
+    summary: DrillSummary,
+    injected_at: float,
+    missing: frozenset[str],
+    follow_ups: Sequence[FollowUp],
 ) -> tuple[dict[str, MeasuredOutage], tuple[str, ...]]:
     """Return each subject's outage across all of its probes, and the subjects that stayed up.
 
@@ -226,7 +236,7 @@ def _outages_by_subject(
     ]
     seen: dict[str, MeasuredOutage] = {}
     for probe in trusted:
-        if one := _probe_outage(probe, injected_at, until):
+        if one := _probe_outage(probe, follow_ups, injected_at, until):
             other = seen.get(probe.subject, one)
             last = max(one, other, key=lambda it: (it.upper_s is None, it.recovery_midpoint_s))
             seen[probe.subject] = MeasuredOutage(
@@ -249,8 +259,11 @@ def _last_service_outages(summary: DrillSummary) -> Iterator[tuple[str, Measured
             yield host.subject, outage
 
 
-def _probe_outage(probe: ProbeOutcome, injected_at: float, until: float) -> MeasuredOutage | None:
-    caused = [it for it in probe.outages if it.ended_at is None or it.ended_at > injected_at]
+def _probe_outage(
+    probe: ProbeOutcome, follow_ups: Sequence[FollowUp], injected_at: float, until: float
+) -> MeasuredOutage | None:
+    outages = first_fault_outages(probe, follow_ups)
+    caused = [it for it in outages if it.ended_at is None or it.ended_at > injected_at]
     if not caused:
         return None
     last = caused[-1]

@@ -4,6 +4,7 @@ import pytest
 
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.key_points import key_points_of, recovery_s
+from blackstart.reports.drill.previous_times import past_drill
 from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.drill.terminal import brief_result_lines
 from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
@@ -23,7 +24,7 @@ def test_outage_after_a_renewal_has_its_own_time(tmp_path):
     assert recovery_s(recorded, summary) == pytest.approx(82.6, abs=0.1)
     terminal = "\n".join(brief_result_lines(summary, recorded.directory))
     for text in (terminal, key_points_of(recorded, summary).recovery):
-        assert "lease-renewal app1 recovered in 36s" in text
+        assert "lease-renewal app1: back after 36s" in text
 
 
 @pytest.mark.parametrize(
@@ -38,4 +39,5 @@ def test_other_outage_belongs_to_the_first_fault(tmp_path, downs):
 def test_first_fault_without_an_outage_has_no_recovery_time(tmp_path):
     recorded, summary = read_drill(tmp_path, {"icmp app1": LATE})
     assert recovery_s(recorded, summary) is None
+    assert not past_drill(summary, recorded.directory).measured.seen
     assert "no outage was seen before the follow-up" in key_points_of(recorded, summary).recovery

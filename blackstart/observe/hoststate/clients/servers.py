@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import ip_interface
 
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE, TUNNEL
+from blackstart.model.hosts.service_units import MAAS_CONTROLLERS
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.model import PART, SERVER, SocketBinding
@@ -114,6 +115,7 @@ def _is_same_service(old: SocketBinding, new: SocketBinding) -> bool:
         old.owner == new.owner
         or old.program == new.program
         or "init.scope" in (old.owner, new.owner)
+        or {old.owner, new.owner} == {*MAAS_CONTROLLERS}
     )
 
 

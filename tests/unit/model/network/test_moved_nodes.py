@@ -8,10 +8,15 @@ import pytest
 
 from blackstart.drills.invariants import addresses_stable, default_invariants
 from blackstart.model.network.dhcp_facts import DhcpLease
-from blackstart.model.network.moved_nodes import MovedNode, address_baseline, find_moved_node
+from blackstart.model.network.moved_nodes import (
+    MovedNode,
+    address_baseline,
+    find_moved_node,
+    other_address,
+)
 from blackstart.model.network.site_network import SiteNetwork
 from blackstart.model.results.verdict import Judgement
-from blackstart.model.snapshots.facts import HostFacts, SiteFacts
+from blackstart.model.snapshots.facts import GuestFacts, HostFacts, SiteFacts
 from blackstart.model.values.observed import unknown_record
 from tests.support.invariants.drill_evidence import good, seen
 from tests.support.sites.guest_addresses import LOG, STRANGER, lease
@@ -111,3 +116,24 @@ def test_addresses_stable_is_a_default_for_a_site_of_leased_nodes() -> None:
     maas = site.maas and site.maas.model_copy(update={"host": "a1"})
     site = site.model_copy(update={"guests": {}, "maas": maas})
     assert addresses_stable() in default_invariants(site)
+
+
+def guest_with(*addresses: str) -> GuestFacts:
+    guest = unknown_record(GuestFacts, "api", "not read")
+    return guest.model_copy(update={"interfaces": seen({NAS_MAC: addresses})})
+
+
+@pytest.mark.parametrize(
+    ("addresses", "expected"),
+    [
+        ((NEW,), NEW),
+        (("192.0.2.99", NEW), NEW),
+        ((NAS_AT, NEW), ""),
+        (("192.0.2.99",), ""),
+        (("169.254.0.7", "2001:db8::7"), ""),
+    ],
+    ids=["moved", "moved beside an alias", "kept", "only its alias", "no lease yet"],
+)
+def test_guest_has_moved_only_to_an_address_that_is_new(addresses, expected) -> None:
+    before = guest_with(NAS_AT, "192.0.2.99")
+    assert other_address(guest_with(*addresses), NAS_MAC, NAS_AT, before) == expected

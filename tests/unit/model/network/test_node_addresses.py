@@ -88,6 +88,8 @@ def test_unsaved_address_beside_another_lease_blocks_the_reboot(leased: tuple[st
     with pytest.raises(Found, match=f"only until its next boot: DHCP has leased {POOL}") as error:
         call(AGREES, {"node_or_guest": "nas", "facts": facts, "inventory": site})
     assert error.value.harms == ("cold-start", "reboot:nas")
+    assert label_of(error.value.fix) == "fix"
+    assert f"ip_address={NAS_AT}" in error.value.fix
 
 
 @pytest.mark.parametrize(

@@ -261,6 +261,16 @@ def test_missing_connection_is_reported_as_caused_by_the_exit_of_the_process_tha
     assert loss.reason.startswith("app no longer runs worker; as a result")
 
 
+@pytest.mark.parametrize(
+    ("other", "is_quiet"), [("maas-rackd.service", True), ("other.service", False)]
+)
+def test_helper_of_maas_may_move_to_its_other_controller(other, is_quiet):
+    region = "maas-regiond.service"
+    before = host({region: service(age=10**6, **WORKER), other: service()})
+    after = host({region: service(), other: service(**WORKER)}, "second", 100)
+    assert (outcome(assess("nas", before, after)) == "quiet") is is_quiet
+
+
 def test_truncated_connection_list_is_reported_as_not_compared_rather_than_as_a_failure():
     result = judge(MQTT, {"gaps": {"connections": "too many"}})
     assert outcome(result) == "quiet"

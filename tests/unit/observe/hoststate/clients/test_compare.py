@@ -130,6 +130,7 @@ def lease(result, end=9000):
     case("fewer interfaces", dhcp(), dhcp(interfaces=["eth0"]), lost("on eth1 at port 67/udp")),
     case("fewer addresses", dhcp(), dhcp("192.0.2.10"), lost("on eth1 at port 67/udp")),
     case("another program", dhcp(), dhcp(program="dnsmasq"), lost("has taken the port")),
+    case("other controller of MAAS", dhcp(program="maas-regiond"), dhcp(program="maas-rackd")),
     case("refuses a network", side("NOERROR"), side("REFUSED"), lost("10.0.20.0/24 on eth1")),
 )
 def test_differences(row):
