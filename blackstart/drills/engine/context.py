@@ -81,8 +81,8 @@ class DrillContext:
     recovery_ended_at: float = 0.0
     """When the wait for the probes ended. ``unrecovered`` are the subjects that it gave up on."""
     unrecovered: tuple[str, ...] = ()
-    lost_guests: tuple[str, ...] = ()
-    """The guests that their hypervisor did not start, or that have moved to another address."""
+    lost_hosts: Mapping[str, str] = field(default_factory=dict)
+    """Why each host will not return: it was not started, or has another address."""
     snapshot_after: SiteFacts | None = None
 
     @property

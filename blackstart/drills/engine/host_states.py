@@ -223,10 +223,15 @@ class DrillHostStates:
         return self._early_losses
 
     def wait_until_back(
-        self, deadlines: Mapping[str, float], report: Callable[[str], None]
+        self,
+        deadlines: Mapping[str, float],
+        report: Callable[[str], None],
+        lost_hosts: Collection[str] = (),
     ) -> None:
         """Read each host until it has recovered, or until waiting cannot help any more."""
         waits = self._begin_waits(deadlines)
+        for name in waits.keys() & lost_hosts:
+            waits[name].policy = replace(waits[name].policy, settle_s=0.0)
         if waits:
             self.log.waiting("comparing each host with its state before the fault")
         for name, wait in waits.items():

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import replace
 
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.floating_addresses import with_floating_addresses
+from blackstart.drills.engine.lost_hosts import LostHostFinder
 from blackstart.drills.engine.measurements.base import Recovery
-from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.engine.preflight import (
     with_test_leases,
 )
 from blackstart.drills.engine.settling import POLLERS, SettleWaiter
-from blackstart.drills.engine.steady_state import RecoveryWaiter, find_guests_left_stopped
+from blackstart.drills.engine.steady_state import RecoveryWaiter
 from blackstart.drills.engine.undeclared import (
     compared_guests,
     migrated_guests,
@@ -25,9 +24,7 @@ from blackstart.drills.faults.reminder import (
 )
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.time import Deadline
-from blackstart.errors import DriverError
-from blackstart.model.network.moved_nodes import other_address
-from blackstart.model.outages.subjects import subject, subjects_of
+from blackstart.model.outages.subjects import subjects_of
 from blackstart.pace import paced
 
 TWIN_GRACE_S = paced(90.0)
@@ -53,7 +50,7 @@ def wait_for_probes(drill: DrillContext) -> float | None:
             drill.probes.session,
             site.inventory.hold,
             report_progress,
-            lambda: _find_lost_guests(drill),
+            LostHostFinder(drill),
             {
                 **_subject_deadlines(drill, counted_from + site.inventory.hold),
                 **drill.subject_deadlines,
@@ -66,28 +63,10 @@ def wait_for_probes(drill: DrillContext) -> float | None:
         result = waiter.run(deadline.remaining_s(), reverted_at=clock.monotonic())
         drill.log.write("recover.end", missing=result.missing, lost=dict(result.lost))
         drill.unrecovered = result.missing
-        drill.lost_guests = tuple(result.lost)
+        drill.lost_hosts = result.lost
         for reason in result.lost.values():
             drill.log.note(reason)
     return result.confirmed_at
-
-
-def _find_lost_guests(drill: DrillContext) -> dict[str, str]:
-    """Describe the guests that will not start, and those to which DHCP gave another address."""
-    site, probes = drill.site, drill.probes.session
-    lost = find_guests_left_stopped(site, drill.plan.nodes_down, drill.began_wall)
-    has_new_leases = drill.follow_ups.dhcp_clients or stops_dhcp(site.inventory, drill.plan)
-    silent = {
-        name: guest
-        for name, guest in site.inventory.guests.items()
-        if has_new_leases and guest.running and probes.held(subject("guest", name)) is None
-    }
-    with suppress(DriverError):
-        for name, facts in site.guests.observe().items() if silent else ():
-            guest, before = silent.get(name), drill.before.guests.get(name)
-            if guest and (address := other_address(facts, guest.mac, str(guest.address), before)):
-                lost[name] = f"{name} has moved from {guest.address} to {address}"
-    return lost
 
 
 def wait_for_hosts(drill: DrillContext) -> Recovery:
@@ -103,13 +82,14 @@ def wait_for_hosts(drill: DrillContext) -> Recovery:
         if name.startswith(("node/", "guest/"))
     }
     # These losses are final, so the rest of their budgets cannot help.
-    deadlines |= dict.fromkeys((*drill.lost_guests, *drill.follow_ups.not_healed), counted_from)
+    deadlines |= dict.fromkeys((*drill.lost_hosts, *drill.follow_ups.not_healed), counted_from)
     listener = drill.site.offer_listener
     is_listening_valid = False
     if listener is not None:
         listener.start()
     try:
-        drill.hosts.wait_until_back(deadlines, wait_reporter(drill.clock, drill.log.waiting))
+        report = wait_reporter(drill.clock, drill.log.waiting)
+        drill.hosts.wait_until_back(deadlines, report, drill.lost_hosts)
         is_listening_valid = not drill.hosts.has_waited
     finally:
         if listener is not None and not is_listening_valid:
@@ -139,6 +119,7 @@ def collect_evidence(drill: DrillContext) -> DrillEvidence:
         compared_guests(records),
         compared_hosts,
         POLLERS if drill.ending.awaits_recovery else (),
+        drill.lost_hosts,
     )
     after = settling.run()
     drill.snapshot_after = settling.snapshot

@@ -73,7 +73,7 @@ class SettleWaiter:
     """Waits until the values that recover gradually match the facts ``before`` the fault.
 
     The comparison of the hosts has already waited for the ``compared_guests``, and for the failed
-    units of the ``compared_hosts``.
+    units of the ``compared_hosts``. The ``lost_hosts`` will not return.
     """
 
     site: SiteDrivers
@@ -82,6 +82,7 @@ class SettleWaiter:
     compared_guests: Collection[str] = ()
     compared_hosts: Collection[str] = ()
     poller_types: Sequence[type[Poller]] = POLLERS
+    lost_hosts: Collection[str] = ()
     snapshot: SiteFacts | None = None
     """The last snapshot, without the pollers' facts."""
     _unsettled_paths: list[str] = field(default_factory=list)
@@ -129,4 +130,8 @@ class SettleWaiter:
             (difference.path, difference.after) == (f"hosts/{host}/system_state", "degraded")
             for host in self.compared_hosts
         )
-        return difference.klass == "converging" and not was_awaited
+        is_lost = any(
+            difference.path.startswith((f"hosts/{host}/", f"guests/{host}/"))
+            for host in self.lost_hosts
+        )
+        return difference.klass == "converging" and not (was_awaited or is_lost)

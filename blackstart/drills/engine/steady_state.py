@@ -19,7 +19,7 @@ from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.samples import ProbeSeries
-from blackstart.model.outages.subjects import guest_hosting_subject, host_of_subject
+from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.values.durations import format_time_left
 from blackstart.model.values.text import join_first
 from blackstart.observe.probes.runner import ProbeRunner
@@ -83,7 +83,7 @@ class ProbeRecording:
 class RecoveryWaitResult:
     """The result of waiting for recovery.
 
-    ``missing`` has the subjects that did not recover, and ``lost`` maps each guest that will not
+    ``missing`` has the subjects that did not recover, and ``lost`` maps each host that will not
     come back to the reason. ``confirmed_at`` is the time up to which every request has its
     result, unless the wait timed out.
     """
@@ -129,7 +129,7 @@ class RecoveryWaiter:
         clock = self.site.clock
         deadline = clock.monotonic() + timeout_s
         while True:
-            self._refresh_lost_guests()
+            self._refresh_lost_hosts()
             if clock.monotonic() - reverted_at >= SERVICE_START_S:
                 self._lost_services = self.find_lost(self._silent_services())
             unprobed = self._unprobed_since(reverted_at)
@@ -183,7 +183,7 @@ class RecoveryWaiter:
     def _may_still_return(self, subject: str) -> bool:
         if subject in self._lost_services:
             return False
-        if guest_hosting_subject(self.site.inventory, subject) in self._lost:
+        if host_of_subject(self.site.inventory, subject) in self._lost:
             return False
         deadline = self.deadlines.get(subject)
         # A subject that responds before its deadline may complete its hold time.
@@ -199,7 +199,7 @@ class RecoveryWaiter:
         since_fault_s = self.site.clock.monotonic() - self.fault_began_at
         return held is not None and min(held, since_fault_s) >= seconds
 
-    def _refresh_lost_guests(self) -> None:
+    def _refresh_lost_hosts(self) -> None:
         now = self.site.clock.monotonic()
         if self._refreshed_at is not None and now - self._refreshed_at < TERMINAL_POLL_S:
             return

@@ -88,6 +88,8 @@ class StillDownReporter(Measurement):
         """Return a command for a subject whose cause no comparison shows."""
         inventory, facts = self.site.inventory, self.drill.snapshot_after
         kind, _, name = subject.partition("/")
+        if kind == "node" and name in self.drill.lost_hosts:
+            return Fix.advice(f"{self.drill.lost_hosts[name]}; log in at that address")
         if kind == "node" or not host:
             return Fix.advice("check its power and its console")
         fix = Fix.advice("", "systemctl --failed")

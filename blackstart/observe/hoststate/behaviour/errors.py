@@ -32,8 +32,8 @@ def new_errors(
     """Return the errors of a service that its earlier run did not log, the oldest first."""
     if owner not in old.services or owner not in new.services:
         return {}
-    known, errors = old.services[owner].errors, new.services[owner].errors
-    ordered = sorted(errors.items(), key=lambda item: item[1].first_at)
+    known = {key for service in old.sharing_work_with(owner) for key in service.errors}
+    ordered = sorted(new.services[owner].errors.items(), key=lambda item: item[1].first_at)
     return {key: error for key, error in ordered if key not in known}
 
 

@@ -2,6 +2,7 @@
 
 from pydantic import Field
 
+from blackstart.model.hosts.service_units import MAAS_CONTROLLERS
 from blackstart.model.values.observed import Record
 
 DOCUMENT_BYTES = 2048
@@ -254,6 +255,11 @@ class HostServiceBehaviour(Record):
     requests: tuple[tuple[float, float], ...] = ()
     unix_listeners: dict[str, str] | None = None
     upcoming: UpcomingCronJobs | None = None
+
+    def sharing_work_with(self, owner: str) -> list[ServiceBehaviour]:
+        """Return a service, and those that may take over some of its work at a restart."""
+        owners = MAAS_CONTROLLERS if owner in MAAS_CONTROLLERS else (owner,)
+        return [self.services[name] for name in owners if name in self.services]
 
     def unix_time(self, time: float) -> float:
         """Convert a time on the host's monotonic clock to a Unix time."""

@@ -6,7 +6,6 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from blackstart.model.hosts.service_units import MAAS_CONTROLLERS
 from blackstart.observe.hoststate.agent.behaviour_processes import LOG_FILE, generalise
 from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND, WORKER
 from blackstart.observe.hoststate.agent.mounts import is_below
@@ -43,8 +42,7 @@ def process_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
         not _HELPERS.fullmatch(name) and pair.now.processes[name].role != ON_DEMAND
         for name in added
     )
-    owners = MAAS_CONTROLLERS if pair.owner in MAAS_CONTROLLERS else (pair.owner,)
-    services = filter(None, map(pair.new.services.get, owners))
+    services = pair.new.sharing_work_with(pair.owner)
     running = {name for service in services for name in service.processes}
     for name, was in pair.was.processes.items():
         if name in running or was.is_fleeting or _HELPERS.fullmatch(name):

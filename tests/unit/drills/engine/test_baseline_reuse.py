@@ -19,6 +19,7 @@ from blackstart.drills.engine.last_reads import (
 from blackstart.drills.engine.recovery import wait_for_hosts
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
+from blackstart.errors import Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
@@ -173,7 +174,7 @@ def test_early_dhcp_offers_count_only_if_the_site_was_already_back(
     states = DrillHostStates(site, LOG)
     states.read_baselines()
 
-    plan = SimpleNamespace(extra_downtime_s={})
+    plan = SimpleNamespace(extra_downtime_s={}, internet_cut=None)
     drill = DrillContext(site, SimpleNamespace(budget_s=100), LOG, site.clock, None, (), None)
     drill.plans, drill.hosts = [plan], states
     wait_for_hosts(drill)
@@ -200,3 +201,17 @@ def test_dhcp_listening_spans_only_the_first_snapshot(tmp_path):
         drill.recovers(guests_boot("a1"))
 
     assert calls[:3] == ["start", "snapshot", "discard"]
+
+
+@pytest.mark.parametrize("lost_hosts", [(), ("box",)])
+def test_login_to_a_lost_host_is_not_awaited_for_the_settle_time(lost_hosts):
+    def fail(*_, **__):
+        raise Unreachable("box", "No route to host")
+
+    host = WebServer([200])
+    site = site_of(host, twin=False)
+    states = DrillHostStates(site, LOG)
+    states.read_baselines()
+    host.read, host.forget, began_at = fail, lambda _: None, host.monotonic()
+    states.wait_until_back({"box": began_at}, lambda _: None, lost_hosts)
+    assert (host.monotonic() - began_at < site.inventory.settle) is bool(lost_hosts)

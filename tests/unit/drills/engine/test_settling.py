@@ -149,3 +149,10 @@ def test_failed_units_of_a_compared_host_are_not_awaited_again(monkeypatch, path
     degraded = Site()
     degraded.settle(compared_hosts={"a"})
     assert round(degraded.clock.monotonic()) == waited_s
+
+
+@pytest.mark.parametrize(("lost_host", "waited_s"), [("a1", 0), ("a", SETTLE_S)])
+def test_facts_of_a_lost_host_are_not_awaited(lost_host, waited_s):
+    unsettled = Site(snapshot=inf)
+    unsettled.settle(lost_hosts={lost_host})
+    assert round(unsettled.clock.monotonic()) == waited_s

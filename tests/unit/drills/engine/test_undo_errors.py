@@ -40,6 +40,7 @@ class Site:
 
     def __init__(self, answer=lambda *_: OK):
         self.runner = self.clock = self
+        self.report_wait = lambda _: None
         self.answer, self.now, self.sent, self.forgotten = answer, 0.0, [], []
 
     def run(self, host, command, **_):

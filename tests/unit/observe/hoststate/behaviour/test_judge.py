@@ -264,10 +264,11 @@ def test_missing_connection_is_reported_as_caused_by_the_exit_of_the_process_tha
 @pytest.mark.parametrize(
     ("other", "is_quiet"), [("maas-rackd.service", True), ("other.service", False)]
 )
-def test_helper_of_maas_may_move_to_its_other_controller(other, is_quiet):
+@pytest.mark.parametrize("work", [WORKER, REPEATED], ids=["process", "error"])
+def test_helper_of_maas_may_move_to_its_other_controller(work, other, is_quiet):
     region = "maas-regiond.service"
-    before = host({region: service(age=10**6, **WORKER), other: service()})
-    after = host({region: service(), other: service(**WORKER)}, "second", 100)
+    before = host({region: service(age=10**6, **work), other: service()})
+    after = host({region: service(), other: service(**work)}, "second", 100)
     assert (outcome(assess("nas", before, after)) == "quiet") is is_quiet
 
 
