@@ -99,7 +99,7 @@ def find_moved_node(
 def other_address(guest: GuestFacts, mac: str, old: str, before: GuestFacts | None = None) -> str:
     """Return the address that a guest's NIC has instead of ``old``, or an empty string.
 
-    An address that the NIC already had in ``before`` is no replacement.
+    Addresses that the NIC already had in ``before`` are ignored.
     """
     addresses = addresses_of_mac(guest.interfaces.value or {}, mac)
     earlier = addresses_of_mac(before.interfaces.value or {}, mac) if before else ()

@@ -262,8 +262,11 @@ def _last_service_outages(summary: DrillSummary) -> Iterator[tuple[str, Measured
 def _probe_outage(
     probe: ProbeOutcome, follow_ups: Sequence[FollowUp], injected_at: float, until: float
 ) -> MeasuredOutage | None:
-    outages = first_fault_outages(probe, follow_ups)
-    caused = [it for it in outages if it.ended_at is None or it.ended_at > injected_at]
+    caused = [
+        outage
+        for outage in first_fault_outages(probe, follow_ups)
+        if outage.ended_at is None or outage.ended_at > injected_at
+    ]
     if not caused:
         return None
     last = caused[-1]
