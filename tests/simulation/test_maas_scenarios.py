@@ -82,7 +82,7 @@ ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
         "dns2",
         {"purged": {"k1": "10.0.0.222"}},
         "fail",
-        "certificate k1 is for 10.0.0.104 (simulation), not for 10.0.0.222",
+        "addresses-stable [k1] k1 (bc:24:11:00:00:04) moved from 10.0.0.104 to 10.0.0.222",
     ),
     (
         "test_dhcp_away_for_longer_than_a_lease",

@@ -21,6 +21,7 @@ from blackstart.drivers.base import (
     IpamProtocol,
     K3sClientProtocol,
 )
+from blackstart.drivers.maas.units import with_unit_states
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.timeouts import Part, gather, gather_with_fallbacks
 from blackstart.errors import DriverError
@@ -62,7 +63,6 @@ from blackstart.observe.collect.host.state import (
 )
 from blackstart.observe.collect.host.subject import derive_fact
 from blackstart.observe.collect.k3s import collect_k3s, unreadable_k3s
-from blackstart.observe.collect.maas_units import with_unit_states
 from blackstart.pace import paced
 
 WORKERS = 32

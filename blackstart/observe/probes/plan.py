@@ -15,13 +15,13 @@ from urllib.parse import urlsplit
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.dhcp.client import DhcpSocketAddresses
 from blackstart.drivers.local import LocalCommandRunner, without_sudo
+from blackstart.drivers.maas.units import with_unit_states
 from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.network.maas_health import without_probed_services
 from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
-from blackstart.observe.collect.maas_units import with_unit_states
 from blackstart.observe.probes import icmp, jump, maas
 from blackstart.observe.probes.base import Probe, ProbeResult
 from blackstart.observe.probes.dhcp import MAX_DISCOVERS_HZ, RACK_DISCOVERS_HZ, DhcpProbe

@@ -3,9 +3,9 @@
 import pytest
 
 from blackstart.drivers.base import CommandResult
+from blackstart.drivers.maas.units import with_unit_states
 from blackstart.errors import Unreachable
 from blackstart.model.network.maas_facts import MaasRackController, MaasRackService
-from blackstart.observe.collect.maas_units import with_unit_states
 from tests.support.hosts.scripted_runner import Scripted
 from tests.support.sites.inventories import small_site
 
