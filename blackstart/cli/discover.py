@@ -112,7 +112,7 @@ class _ApiConnectionOptions:
     "hosts",
     multiple=True,
     metavar="[USER@]HOST[:PORT]",
-    help="A host to read over ssh; can be repeated.",
+    help="A host to read over ssh, or localhost for this computer; can be repeated.",
 )
 @click.option(
     "--libvirt",

@@ -16,8 +16,8 @@ import click
 from blackstart.cli.logins import file_reference, key_reference, local_user, login_for
 from blackstart.connect.access import (
     LOCAL,
-    SudoLogin,
     local_sudo,
+    local_sudo_login,
     logins_with_privilege,
     prompt_for_passwords,
     ssh_target,
@@ -139,7 +139,8 @@ def hosts_to_read(
 
     Returns the hosts, and the reason for each one that was left out. ``inventories`` are Ansible
     inventory files, ``hypervisors`` are libvirt URLs, and ``plain`` has the default ssh settings.
-    If ``own`` is true, this computer is read without ssh unless another user or port is given.
+    ``localhost`` is read without ssh unless another user or port is given. With ``own``, so is any
+    other name of this computer.
     Raises ``UsageError``.
     """
     found: dict[object, DiscoveryTarget] = {}
@@ -150,7 +151,7 @@ def hosts_to_read(
     ) -> None:
         login = login_for(host, plain, given)
         way = (login.host.lower(), login.access.port, login.access.jump)
-        plainly = own and not login.redirected and not given["port"]
+        plainly = (own or called == LOCAL) and not login.redirected and not given["port"]
         plainly = plainly and given["user"] in ("", local_user())
         new = DiscoveryTarget(called, login.host, login.access, own=plainly)
         known = found.get(way, replace(new, other_user=login.other_user, note=login.note))
@@ -322,8 +323,7 @@ def _survey_hosts(
         for key in (key for key, it in answers.items() if isinstance(it, HostDiscoveryFacts)):
             target = targets[key]
             if key in here and local is not None:
-                user, privilege = local_user() or "this user", partial(runner.privilege, key)
-                with_sudo.append(SudoLogin(LOCAL, user, key, local, privilege))
+                with_sudo.append(local_sudo_login(runner, key))
             elif key not in here and target.sudo is not None:
                 with_sudo.append(sudo_login(over_ssh, key, target))
         answers |= survey_in_parallel(prompt_for_passwords(with_sudo))

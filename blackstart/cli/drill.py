@@ -154,6 +154,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     (docs/how-to/monitors.md). --refuse-blockers refuses a drill whose target has an open critical
     finding (docs/reference/guards.md).
 
+    --allow-self allows faults that affect this machine, if blackstart survives them. Its reboot is
+    the last drill of a run, and is judged after the boot (docs/how-to/only-server.md).
+
     --waive GUARD=REASON overrides one guard, and records the reason. --attended confirms that
     someone at the machines can power them on. --unattended runs only drills that have passed three
     times while someone watched.

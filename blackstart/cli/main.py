@@ -155,6 +155,9 @@ def _loading_notice(name: str, *, shown: bool) -> Iterator[None]:
 def blackstart() -> None:
     """Test whether your servers come back after a reboot or a power cut: without help, in time,
     and at the same addresses."""
+    from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
+
+    close_abandoned_reboots()
 
 
 def main() -> None:

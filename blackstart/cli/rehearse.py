@@ -46,6 +46,7 @@ from blackstart.copies.rehearsal.report import (
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Unproven, UsageError
 from blackstart.loader.inventory import load
+from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph
 from blackstart.model.repairs.proxmox import force_quorum
@@ -88,6 +89,9 @@ OWN = "scenarios/test_own_restore.py::test_own_restore[{}]"
 @click.option("--upgrade", is_flag=True, help="Also upgrade, reboot and retest each restored copy.")
 @click.option("--plan", "only_plan", is_flag=True, help="Show the plan; change nothing.")
 @click.option("--arm", metavar="SITE", help="Run the rehearsal on the site with this name.")
+@click.option(
+    "--allow-self", is_flag=True, help="Also restore on the machine that runs blackstart."
+)
 @json_option("Write the plan, and with --arm the verdict, to this file as JSON.")
 def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     names: tuple[str, ...],
@@ -97,6 +101,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     upgrade: bool,
     only_plan: bool,
     arm: str | None,
+    allow_self: bool,
     output: Path | None,
 ) -> None:
     """Test backups by restoring them beside the running site.
@@ -129,12 +134,13 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     if only_plan == (arm is not None):
         raise UsageError("give --plan to see what would be restored, or --arm SITE to do it")
     inventory = load(Path(inventory_file))
+    options = [ALLOW_SELF] * allow_self
     prompt_before_pytest(inventory)
     if upgrade:
         if lost is not None:
             raise UsageError("give --upgrade or --lost, not both")
         chosen = _select_guests(inventory, names, everything, None)
-        sys.exit(_rehearse_upgrades(inventory, chosen, inventory_file, arm, output))
+        sys.exit(_rehearse_upgrades(inventory, chosen, inventory_file, arm, output, options))
     own = tuple(name for name in inventory.restores if everything or name in names)
     guests = tuple(name for name in names if name in inventory.guests or name not in own)
     told: dict[str, Any] = {}
@@ -153,7 +159,7 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     if arm is not None and (own or (whole is not None and whole.turns)):
         earlier = list_journal_files(site_path(DRILLS))
         with _to_standard_error() if console(output).stderr else nullcontext():
-            done = _run_as_drills(whole, own, inventory_file, arm)
+            done = _run_as_drills(whole, own, inventory_file, arm, options)
         journals = list_journal_files(site_path(DRILLS)) - earlier
         told |= coverage_document(read_site_drills(journals, inventory.site))
     if output is not None:
@@ -173,12 +179,13 @@ def _worst_exit_code(*exit_codes: int) -> int:
     return min(filter(None, exit_codes), default=0)
 
 
-def _rehearse_upgrades(
+def _rehearse_upgrades(  # noqa: PLR0913, PLR0917
     inventory: Inventory,
     chosen: frozenset[str],
     inventory_file: str,
     arm: str | None,
     output: Path | None,
+    options: list[str],
 ) -> int:
     """Plan the upgrades of these guests, run them on copies if armed, and return the exit code."""
     made = _plan_rehearsal(inventory, chosen, None, upgrade=True)
@@ -194,7 +201,7 @@ def _rehearse_upgrades(
     elif whole.turns:
         earlier = list_journal_files(site_path(DRILLS))
         with _to_standard_error() if console(output).stderr else nullcontext():
-            done = _run_as_drills(whole, (), inventory_file, arm)
+            done = _run_as_drills(whole, (), inventory_file, arm, options)
         ended = upgrade_outcomes(
             upgrades,
             read_site_drills(list_journal_files(site_path(DRILLS)) - earlier, inventory.site),
@@ -338,7 +345,11 @@ def _with_upgrades(
 
 
 def _run_as_drills(
-    whole: RehearsalPlan | None, own: tuple[str, ...], inventory_file: str, arm: str
+    whole: RehearsalPlan | None,
+    own: tuple[str, ...],
+    inventory_file: str,
+    arm: str,
+    options: list[str],
 ) -> int:
     """Run each batch and each custom restore as a drill, and return the exit code."""
     # The process id keeps another rehearsal in this directory from overwriting the plan.
@@ -358,7 +369,7 @@ def _run_as_drills(
             arm=arm,
             extent=None,
             keep=False,
-            pytest_args=tuple(words),
+            pytest_args=(*words, *options),
         )
     except SystemExit as ended:
         return int(ended.code or 0)

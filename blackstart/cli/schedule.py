@@ -17,6 +17,7 @@ from blackstart.cli.options import NAMED_INVENTORY
 from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.loader.inventory import load
+from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.values.durations import parse_duration
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.signals import run_forwarding_signals
@@ -35,16 +36,16 @@ from blackstart.verify.automation.schedule import (
     unit_name,
 )
 from blackstart.verify.automation.schedule_result import (
+    NOT_YET,
     delete_outcome,
+    describe_exit_code,
+    has_run_since_due,
     last_run_time,
     outcome_since,
     save_outcome,
 )
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
-OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
-"""The outcome that each exit code of a drill stands for."""
-NOT_YET = "has not run yet"
 
 
 @click.group()
@@ -203,20 +204,16 @@ def _describe_last_run(
         return NOT_YET
     code, result = properties.get("ExecMainStatus", "?"), properties.get("Result", "?")
     if result == "exit-code":
-        outcome = _describe_exit_code(code)
+        outcome = describe_exit_code(code)
     elif result != "success":  # the status is then a signal number, or 0
         outcome = f"did not finish ({result})"
     elif recorded is not None:
         outcome = recorded
     elif "ExecMainStartTimestamp" in properties:
-        outcome = _describe_exit_code(code)
+        outcome = describe_exit_code(code)
     else:
         outcome = "result unknown, none was recorded for this drill before the last boot"
     return NOT_YET if outcome == NOT_YET else f"last {triggered}: {outcome}"
-
-
-def _describe_exit_code(code: int | str) -> str:
-    return OUTCOMES.get(str(code), f"exit {code}")
 
 
 @schedule.command()
@@ -264,18 +261,23 @@ def run(name: str, timed: bool) -> None:
             _refuse_unless_missed(stored, now)
             missed = f"{name}: {MISSED}"
             _record_missed_run(stored, now, MISSED)
-            save_outcome(stored, _describe_exit_code(Unproven.exit_code))
+            save_outcome(stored, describe_exit_code(Unproven.exit_code))
             inventory = load(Path(stored.inventory))
             notify.send_with_heartbeat(
                 inventory, compose_message(Verdict.UNPROVEN, stored.site, missed)
             )
             raise Unproven(missed)
+    if timed and ALLOW_SELF in stored.words:  # a repeated reboot could become a boot loop
+        if has_run_since_due(stored, now):
+            click.echo(f"{name}: the drill has already run for this time, and is not repeated")
+            return
+        save_outcome(stored, describe_exit_code(Unproven.exit_code))
     os.chdir(stored.directory)
     drills = notify.drills_directory(stored.words)
     before = notify.list_journal_files(drills)
     code = run_forwarding_signals(stored.own_command(sys.executable, unattended=timed))
     if timed:
-        save_outcome(stored, _describe_exit_code(code))
+        save_outcome(stored, describe_exit_code(code))
     if timed and notify.list_journal_files(drills) == before:
         reason = f"the run ended with exit code {code} before any drill started"
         _record_missed_run(stored, now, reason)

@@ -315,14 +315,14 @@ def serve(
 
 def _judge_reboots_until(moment: datetime, file: Path) -> None:
     """Wait for the next scheduled run, and run the watch without twins after each reboot."""
-    from blackstart.connect.access import ssh_runner
+    from blackstart.connect.access import command_runner
 
     detector = reboots.RebootDetector()
     while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
         time.sleep(min(remaining_s, reboots.INTERVAL_S))
         with suppress(BlackstartError, OSError):  # the scheduled run reports these
             inventory = load(file)
-            with ssh_runner(inventory) as runner:
+            with command_runner(inventory) as runner:
                 is_needed = detector.needs_run(inventory, runner)
             if is_needed:
                 run_forwarding_signals(
@@ -387,9 +387,9 @@ def _check_destinations(inventory: Inventory) -> None:
 
 def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, HostFingerprint]:
     """Read the fingerprints of a site's hosts; login problems are left for ``verify`` to report."""
-    from blackstart.connect.access import ssh_runner
+    from blackstart.connect.access import command_runner
 
-    with suppress(BlackstartError), ssh_runner(inventory) as runner:
+    with suppress(BlackstartError), command_runner(inventory) as runner:
         return read_fingerprints(runner, hosts_with_login(inventory))
     return {}
 

@@ -12,7 +12,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from blackstart.drivers.base import Tunnel
+from blackstart.drills.safety.state_directory import user_at_host
+from blackstart.drivers.base import CommandRunner, Tunnel
+from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
@@ -21,6 +23,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, SshLogin
+from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.pace import paced
 from blackstart.runtime.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path
@@ -82,17 +85,33 @@ def ssh_runner(
     closed = [name for name in inventory.nodes if inventory.ssh_of(name) is None]
     runner = SshRunner(targets, closed, reachability)
     try:
-        asked = frozenset(hosts_with_login(inventory))
-        prompt_for_passwords(
-            [
-                sudo_login(runner, host, it)
-                for host, it in targets.items()
-                if it.sudo is not None and host in asked
-            ]
-        )
+        local = local_runner(inventory, runner, local_nodes(inventory))
+        remote_hosts = set(hosts_with_login(inventory)).difference(local.here)
+        logins = [
+            sudo_login(runner, host, target)
+            for host, target in targets.items()
+            if target.sudo is not None and host in remote_hosts
+        ]
+        logins += (local_sudo_login(local, host) for host in local.here if local.sudo is not None)
+        prompt_for_passwords(logins)
         yield runner
     finally:
         runner.close()
+
+
+def local_runner(
+    inventory: Inventory, others: CommandRunner, here: Collection[str]
+) -> LocalCommandRunner:
+    """Return a runner that uses no ssh for the hosts in ``here``, which are this machine."""
+    logins = (inventory.ssh_of(host) or SshAccess() for host in here)
+    return LocalCommandRunner(here, others, next(map(local_sudo, logins), None))
+
+
+@contextmanager
+def command_runner(inventory: Inventory) -> Iterator[CommandRunner]:
+    """Yield a runner like ``ssh_runner``, which reaches this machine's own node without ssh."""
+    with ssh_runner(inventory) as over_ssh:
+        yield local_runner(inventory, over_ssh, local_nodes(inventory))
 
 
 def tunnels_of(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:
@@ -128,6 +147,13 @@ def sudo_login(runner: SshRunner, host: str, target: SshTarget) -> SudoLogin:
     assert target.sudo is not None
     privilege = partial(runner.privilege, host)
     return SudoLogin(_login_key(target), target.user, host, target.sudo, privilege)
+
+
+def local_sudo_login(runner: LocalCommandRunner, host: str) -> SudoLogin:
+    """Return the ``SudoLogin`` of this process, which uses sudo on the local ``host``."""
+    assert runner.sudo is not None
+    user = user_at_host().partition("@")[0]
+    return SudoLogin(LOCAL, user, host, runner.sudo, partial(runner.privilege, host))
 
 
 def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:

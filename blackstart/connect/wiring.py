@@ -15,11 +15,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Literal
 
-from blackstart.connect.access import SUDO_S, local_sudo, ssh_runner, tunnels_of
+from blackstart.connect.access import SUDO_S, local_runner, ssh_runner, tunnels_of
 from blackstart.connect.apis import build_api_tests
 from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.host_lease import running_drill_notice
 from blackstart.drivers.base import (
+    Clock,
     CommandRunner,
     FactsSource,
     PowerControl,
@@ -34,7 +35,6 @@ from blackstart.drivers.host_speed import describe_slow_hosts, measure_hosts
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
 from blackstart.drivers.hypervisors import DRIVERS, connect_all
 from blackstart.drivers.ipmi.driver import IpmiEndpoint, IpmiPowerDriver, IpmiRecorderFactory
-from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.names import DnsQueryClient
 from blackstart.drivers.null_drivers import NullClusterReader
 from blackstart.drivers.power import PowerDriverSelector
@@ -43,8 +43,12 @@ from blackstart.drivers.reboot_command import RebootCommandStarter
 from blackstart.drivers.time import SystemClock, every
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import hosts_with_login, hosts_with_ssh_login
-from blackstart.model.site.census import with_census_additions, with_hypervisors
-from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.census import (
+    UndeclaredSiteWorkloads,
+    with_census_additions,
+    with_hypervisors,
+)
+from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import with_placement
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.model.values.ip_addresses import endpoint_parts
@@ -54,6 +58,7 @@ from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
 from blackstart.observe.collect.host.boot import OF_POWER, HostBootFactsCollector
 from blackstart.observe.collect.host.config_tests import find_rejected_configs
 from blackstart.observe.collect.leases import try_leases
+from blackstart.observe.collect.local_machine import local_addresses, local_nodes
 from blackstart.observe.collect.offer_tests import DhcpOfferTester
 from blackstart.observe.collect.precondition_facts import GuardFactsCollector
 from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
@@ -85,44 +90,49 @@ GREETING_S = paced(15.0)
 
 
 @contextmanager
-def connect(
+def connect(  # noqa: PLR0913
     inventory: Inventory,
     *,
     rack_secrets: Path | None = None,
     made_at: float = 0.0,
     here: Collection[str] = (),
     purpose: Purpose | None = None,
+    census: UndeclaredSiteWorkloads | None = None,
+    clock: Clock | None = None,
 ) -> Iterator[SiteDrivers]:
     """Yield the site's drivers, and disconnect them at the end.
 
     With a ``purpose``, the timeouts are adapted to the hosts' speed, and the hosts are asked what
     they run beyond the inventory. Otherwise no connection is opened yet, except on a terminal, to
-    find logins that need a sudo password.
+    find logins that need a sudo password. An earlier ``census`` replaces those requests.
 
     ``rack_secrets`` is the directory for ``rack:`` references. For ``made_at``, see
     ``SiteDrivers``. The hosts in ``here`` are this machine, which is read without ssh. Raises
     ``UsageError`` for a reference that cannot be resolved.
     """
     references = _SecretReferenceResolver(rack_secrets)
-    clock, reachability = SystemClock(), UnreachableEndpoints()
+    clock, reachability = clock or SystemClock(), UnreachableEndpoints()
+    survey = purpose if census is None else None
+    here = here or local_nodes(inventory)
     with ExitStack() as stack:
         over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets, here, reachability))
         runner: CommandRunner = over_ssh
         background_runner: CommandRunner = stack.enter_context(closing(over_ssh.clone()))
+        local = local_runner(inventory, over_ssh, here)
         if here:
-            login = inventory.ssh_of(next(iter(here))) or SshAccess()
-            runner = LocalCommandRunner(here, over_ssh, local_sudo(login))
-            background_runner = LocalCommandRunner(here, background_runner, local_sudo(login))
+            runner = local
+            background_runner = local_runner(inventory, background_runner, here)
         tunnels = tunnels_of(inventory, over_ssh)
         names, certificates = DnsQueryClient(tunnels=tunnels), _LazyCertificateReader(tunnels)
         wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
-        down = _find_down_endpoints(wires, purpose) if purpose else {}
+        down = _find_down_endpoints(wires, survey) if survey else {}
         with reachability.marked_down(down):
-            is_measured = purpose is not None and inventory.rack is None
+            is_measured = survey is not None and inventory.rack is None
             factors = measure_hosts(runner, hosts_with_login(inventory) if is_measured else ())
             if factors:
                 stack.enter_context(longer_timeouts(factors))
-            census = take_census(wires, containers=purpose == "drills") if purpose else None
+            if survey:
+                census = take_census(wires, containers=purpose == "drills")
             drill_notice = ""
             if purpose == "checks":
                 drill_notice = running_drill_notice(runner, inventory, clock.wall())
@@ -177,7 +187,13 @@ def connect(
             names=names,
             certificates=certificates,
             facts=facts,
-            probes=lambda: _create_probe_session(inventory, references, runner, tunnels, maas),
+            probes=partial(
+                _create_probe_session,
+                replace(wires, inventory=inventory),
+                references,
+                tunnels,
+                maas,
+            ),
             pings=partial(_create_ping_session, inventory, runner),
             start_reboot_command=RebootCommandStarter(inventory, references.text),
             leases=partial(try_leases, inventory, DhcpLeaseTester()),
@@ -204,6 +220,7 @@ def connect(
                 enters_declared=purpose == "checks",
                 is_brief=is_brief,
                 cluster_views=views,
+                own_addresses=local_addresses() if purpose == "drills" else (),
             ),
             guest_readers=guest_readers(inventory, runner, is_brief=is_brief, cluster_views=views),
             kubernetes_reader=_create_kubernetes_reader(inventory, runner, k3s) if k3s else None,
@@ -216,7 +233,9 @@ def connect(
             census=census,
             slowness_notice=describe_slow_hosts(factors),
             background_runner=background_runner,
-            stream=over_ssh.stream,
+            stream=lambda host, command, *, timeout_s: (local if host in here else over_ssh).stream(
+                host, command, timeout_s=timeout_s
+            ),
             drill_notice=drill_notice,
             kubernetes_boot_id=partial(_read_kubernetes_boot_id, inventory, k3s),
             locate_guests=cluster.locate_guests if cluster else None,
@@ -252,7 +271,9 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
 
     references = _SecretReferenceResolver(rack_secrets)
     with ExitStack() as stack:
-        runner = stack.enter_context(ssh_runner(inventory, rack_secrets))
+        over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets))
+        local = local_runner(inventory, over_ssh, local_nodes(inventory))
+        runner = local if local.here else over_ssh
         maas = _create_maas_api(inventory, references, stack)
         wires = DriverDependencies(inventory, runner, SystemClock(), references, stack)
         yield EndpointDrivers(
@@ -261,7 +282,7 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             power=_create_power_control(
                 inventory, references, _ipmi_endpoints(inventory, references)
             ),
-            names=DnsQueryClient(tunnels=tunnels_of(inventory, runner)),
+            names=DnsQueryClient(tunnels=tunnels_of(inventory, over_ssh)),
             hypervisors={
                 name: question
                 for driver in DRIVERS.values()
@@ -269,7 +290,9 @@ def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterat
             },
             maas=maas,
             k3s=_connect_k3s(inventory, references, stack),
-            privilege=partial(runner.privilege, timeout_s=SUDO_S),
+            privilege=lambda host: (local if host in local.here else over_ssh).privilege(
+                host, timeout_s=SUDO_S
+            ),
         )
 
 
@@ -466,9 +489,8 @@ def _create_redfish_driver(
 
 
 def _create_probe_session(
-    inventory: Inventory,
+    wires: DriverDependencies,
     references: _SecretReferenceResolver,
-    runner: CommandRunner,
     tunnels: Mapping[str, Tunnel],
     maas: MaasDriver | None,
 ) -> ProbeRunnerProtocol:
@@ -476,8 +498,9 @@ def _create_probe_session(
     from blackstart.observe.probes.runner import ProbeRunner
 
     controllers = maas.controllers if maas is not None else None
-    probes = probes_for(inventory, references.public_file_path, runner, tunnels, controllers)
-    return ProbeRunner(probes, SystemClock(), inventory.probing.rate_hz)
+    inventory = wires.inventory
+    probes = probes_for(inventory, references.public_file_path, wires.runner, tunnels, controllers)
+    return ProbeRunner(probes, wires.clock, inventory.probing.rate_hz)
 
 
 def _create_ping_session(

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 import os
+import socket
 import subprocess
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -53,6 +55,35 @@ class LocalCommandRunner:
             return RootAccessMode.ROOT if os.geteuid() == 0 else RootAccessMode.NONE
         return self.sudo.privilege(partial(self._run_as_user, host), timeout_s)
 
+    @contextmanager
+    def stream(self, host: str, command: str, *, timeout_s: float) -> Iterator[socket.socket]:
+        """Start a local command, and yield a socket for its input and output.
+
+        The command must end when its standard input is closed. sudo may print before it does.
+        """
+        privilege = self.privilege(host, timeout_s=timeout_s)
+        first_input = ""
+        if self.sudo is not None and privilege.uses_sudo:
+            command, first_input = self.sudo.wrap(command, privilege)
+        connection, child_end = socket.socketpair()
+        with child_end:
+            process = subprocess.Popen(
+                ["sh", "-c", command],
+                stdin=child_end.fileno(),
+                stdout=child_end.fileno(),
+                stderr=subprocess.DEVNULL,
+                env=_environment(),
+                start_new_session=True,
+            )
+        try:
+            connection.settimeout(timeout_s)
+            connection.sendall(first_input.encode())
+            yield connection
+        finally:
+            connection.close()
+            with suppress(subprocess.TimeoutExpired):  # it may be blocked on a dead mount
+                process.wait(GRACE_S)
+
     def _run_as_user(
         self, host: str, command: str, timeout_s: float, stdin: str | None
     ) -> CommandResult:
@@ -66,7 +97,7 @@ class LocalCommandRunner:
                 capture_output=True,
                 timeout=bound_s + GRACE_S,
                 check=False,
-                env={name: value for name, value in os.environ.items() if name != PASSWORDS},
+                env=_environment(),
                 # With a terminal, sudo would switch it to raw mode for as long as it runs.
                 start_new_session=self.sudo is not None,
             )
@@ -82,6 +113,11 @@ class LocalCommandRunner:
         """Drop the connection to a remote host; this machine has none to drop."""
         if host not in self.here:
             self.others.forget(host)
+
+
+def _environment() -> dict[str, str]:
+    """Return the variables of a local command, without the typed sudo passwords."""
+    return {name: value for name, value in os.environ.items() if name != PASSWORDS}
 
 
 def without_sudo(runner: CommandRunner) -> CommandRunner:

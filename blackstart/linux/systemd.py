@@ -101,3 +101,19 @@ def quote_units(*units: str) -> str:
     if any(unit.startswith("-") for unit in units):
         return shlex.join(["--", *units])
     return shlex.join(units)
+
+
+def escape_specifiers(text: str) -> str:
+    """Escape ``%``, which starts a specifier in a unit file."""
+    return text.replace("%", "%%")
+
+
+def quote_unit_word(word: str) -> str:
+    """Quote one word for a unit file (systemd.syntax(7))."""
+    escaped = word.replace("\\", "\\\\").replace('"', '\\"')
+    return escape_specifiers(f'"{escaped}"' if re.search(r"[^\w@%+=:,./-]", word) else escaped)
+
+
+def quote_argument(word: str) -> str:
+    """Quote an argument of ``ExecStart=``, in which ``$`` would expand a variable."""
+    return quote_unit_word(word.replace("$", "$$"))

@@ -61,7 +61,8 @@ from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.masking import MaskingPlugin
 from blackstart.plugin.missing_site import stop_without_site
 from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
-from blackstart.plugin.outcome import ExitCodePlugin
+from blackstart.plugin.outcome import EXIT_CODES, ExitCodePlugin
+from blackstart.plugin.publishing import PUBLISHING
 from blackstart.plugin.pytest_private import require_supported_pytest, set_missing_option_defaults
 from blackstart.plugin.reruns import NoRerunPlugin
 from blackstart.plugin.results import RESULTS, ScenarioRecordPlugin
@@ -142,7 +143,6 @@ SIMULATED = pytest.StashKey[SimulatedSitePlugin]()
 """The stash key of the simulated site; it is set only with ``--simulated``."""
 TWINS: pytest.StashKey[TwinSessionPlugin] = pytest.StashKey()
 """The stash key of the site's twins; it is set only with ``--twin``."""
-PUBLISHING = pytest.StashKey[publishing.PublishingPlugin]()
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
 """Matches the control sequences that pytest itself sends: redraws, colours and tab progress."""
 
@@ -184,6 +184,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--unattended",
         action="store_true",
         help="nobody is watching: run only drills that passed three times under supervision",
+    )
+    group.addoption(
+        "--allow-self",
+        action="store_true",
+        help="allow faults that affect the machine which runs blackstart, if it can survive them",
     )
     group.addoption(
         "--refuse-blockers",
@@ -316,8 +321,15 @@ def load_site(early_config: pytest.Config) -> None:
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object]:
-    """Turn pytest-xdist off for real drills and plans: a site allows one drill at a time."""
+    """Turn pytest-xdist off for real drills and plans: a site allows one drill at a time.
+
+    A reboot drill that was left without a result is closed before new drills.
+    """
     is_serial = config.option.plan or (config.option.arm and not config.option.simulated)
+    if config.option.arm and not (config.option.simulated or config.option.twin):
+        from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
+
+        close_abandoned_reboots()
     if is_serial and any(config.getoption(name, None) for name in NO_XDIST if name != "dist"):
         vars(config.option).update(NO_XDIST)
         sys.stderr.write("pytest-xdist is off: real drills and plans run one at a time\n")
@@ -388,7 +400,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _register_result_plugins(config: pytest.Config) -> None:
-    exit_codes = ExitCodePlugin()
+    exit_codes = config.stash[EXIT_CODES] = ExitCodePlugin()
     config.pluginmanager.register(exit_codes, "blackstart-outcomes")
     masking = MaskingPlugin(config.stash.get(INVENTORY, None))
     config.pluginmanager.register(masking, "blackstart-masking")  # later, so it sees reports first
@@ -415,8 +427,15 @@ def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
-    """Register the test loop of ``--outlook`` last, so that no other loop can run a scenario."""
+    """Put a reboot of this machine last, whatever order other plugins have chosen.
+
+    The test loop of ``--outlook`` is registered last too, so that no other loop can run a scenario.
+    """
     config = session.config
+    if INVENTORY in config.stash and config.getoption("allow_self"):
+        from blackstart.plugin.own_reboot import move_own_reboot_last
+
+        move_own_reboot_last(session.items, config.stash[INVENTORY])
     if INVENTORY in config.stash and config.getoption("outlook"):
         from blackstart.plugin.outlook import RunPrecheckPlugin
 

@@ -39,6 +39,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     from blackstart.drills.safety.site_lock import lease_directory
     from blackstart.model.values.durations import parse_duration
     from blackstart.plugin.identity import identify
+    from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
     from blackstart.reports.drill.previous_times import past_drills
 
     config, marker = item.config, item.get_closest_marker("drill")
@@ -76,6 +77,8 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         want_consent=partial(want_consent, config, item.nodeid),
         use_consent=partial(use_consent, config, item.nodeid) if is_preview else None,
         unsupported_command=partial(unsupported_command, config),
+        allow_self=config.getoption("allow_self"),
+        hand_over=PytestHandOver(item) if is_resumable(item) else None,
     )
 
 

@@ -23,6 +23,7 @@ RESULT_CODE, SHOWN = "blackstart_result_code", "blackstart_shown"
 whether its printed result has all reasons."""
 HAS_RESULT = pytest.StashKey[bool]()
 """Marks a scenario, whose exit code and JUnit properties come from its result after teardown."""
+EXIT_CODES: pytest.StashKey[ExitCodePlugin] = pytest.StashKey()
 _WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
     from blackstart.verify.automation.drill_run import DrillRun
 
+PUBLISHING: pytest.StashKey[PublishingPlugin] = pytest.StashKey()
 PARENT_REPORTS = "--parent-reports"
 """The option by which a parent process says that it publishes the run, from this directory."""
 DEFAULT_DRILLS_OPTION = str(DRILLS)
@@ -79,7 +80,8 @@ class PublishingPlugin:
         if options.drills == DEFAULT_DRILLS_OPTION:
             self._drills_option = str(default if results == root else results / default)
         self._drills = root / self._drills_option
-        self._reports: Path = options.parent_reports or (results / default).parent
+        self.reports: Path = options.parent_reports or (results / default).parent
+        self.users_allure_directory: str | None = getattr(options, "allure_report_dir", None)
         self._run: DrillRun | None = None
         self._earlier_journals: frozenset[Path] = frozenset()
         self._has_drills = False
@@ -88,7 +90,7 @@ class PublishingPlugin:
     @property
     def drills_in_commands(self) -> str:
         """The value of ``--drills`` with which a printed command finds this run's drills."""
-        is_default = self._drills == self._reports / DRILLS.name
+        is_default = self._drills == self.reports / DRILLS.name
         is_implied = self._kind is not SiteKind.REAL or self._drills == DRILLS.absolute()
         return DEFAULT_DRILLS_OPTION if is_default and is_implied else self._drills_option
 
@@ -116,7 +118,7 @@ class PublishingPlugin:
         from blackstart.verify.automation.drill_run import DrillRun
         from blackstart.verify.automation.notify import list_journal_files
 
-        self._run = DrillRun(self._inventory, self._kind, self._drills, self._reports)
+        self._run = DrillRun(self._inventory, self._kind, self._drills, self.reports)
         if self._options.unattended:
             self._earlier_journals = list_journal_files(self._drills)
 
@@ -126,7 +128,7 @@ class PublishingPlugin:
         if self._is_publisher:
             self._begin_run()
         try:
-            yield [f"{PARENT_REPORTS}={self._reports}", f"--drills={self._drills}"]
+            yield [f"{PARENT_REPORTS}={self.reports}", f"--drills={self._drills}"]
         finally:
             self._publish()
 
@@ -156,14 +158,14 @@ class PublishingPlugin:
         return (yield)
 
     def _prepare_files(self, config: pytest.Config) -> None:
-        self._reports.mkdir(parents=True, exist_ok=True)
+        self.reports.mkdir(parents=True, exist_ok=True)
         if LOG not in config.stash and is_brief(config):
-            (self._reports / DRILL_LOG).write_text("", "utf-8")
-            config.stash[LOG] = self._reports / DRILL_LOG
+            (self.reports / DRILL_LOG).write_text("", "utf-8")
+            config.stash[LOG] = self.reports / DRILL_LOG
         if self._kind is SiteKind.REAL:
             from blackstart.plugin.allure_results import write_allure_results
 
-            write_allure_results(config, self._reports / ALLURE_RESULTS)
+            write_allure_results(config, self.reports / ALLURE_RESULTS)
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
     def pytest_terminal_summary(self, config: pytest.Config) -> Generator[None]:

@@ -30,6 +30,7 @@ from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.forecasting import RecoveryForecaster
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.own_reboot.first_half import FirstHalfExecutor
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
@@ -434,7 +435,8 @@ class Drill:
                 return
             preflight.admit()
             self._before = drill.before
-            self._executor = DrillExecutor(drill, preflight.measurements)
+            executor = FirstHalfExecutor if drill.reboots_own_machine else DrillExecutor
+            self._executor = executor(drill, preflight.measurements)
             self._runner = site.runner
             stack.callback(drill.follow_ups.stop_renewals)
             stack.callback(self._executor.ensure_reverted)

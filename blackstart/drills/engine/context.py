@@ -22,6 +22,7 @@ from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.workloads.definitions import Workload
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.suites.model import PytestSuite
 
@@ -99,6 +100,12 @@ class DrillContext:
     def is_injected(self) -> bool:
         """Whether the injection has begun."""
         return self.ending is not FaultEnding.NOT_INJECTED
+
+    @property
+    def reboots_own_machine(self) -> bool:
+        """Whether the drill runs in two halves; see ``own_reboot``."""
+        is_real = self.site.kind is SiteKind.REAL
+        return is_real and self.plan.strength.from_inside and self.options.hand_over is not None
 
     @property
     def blast_radius(self) -> tuple[str, ...]:

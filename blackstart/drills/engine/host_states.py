@@ -38,6 +38,7 @@ from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
+from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
@@ -58,6 +59,16 @@ FORMAT = 6
 """Formats 1 to 5 lack some fields of the states, which all have defaults."""
 FILE = "host-states.json"
 T = TypeVar("T")
+
+
+class SavedHost(Record):
+    """What a drill knows about a host before the fault, besides the state in ``FILE``."""
+
+    error: str
+    is_optional: bool
+    lockout_risks: tuple[str, ...]
+    peers: dict[str, str]
+    read_s: float
 
 
 @dataclass
@@ -104,6 +115,31 @@ class DrillHostStates:
             self._offsets[KUBERNETES] = self.site.clock.wall() - self.site.clock.monotonic()
             self.timer.read_s[KUBERNETES] = self.site.clock.monotonic() - began
         self._save()
+
+    def export(self) -> dict[str, SavedHost]:
+        """Return what ``restore`` needs in another process."""
+        return {
+            name: SavedHost(
+                error=record.error,
+                is_optional=record.is_optional,
+                lockout_risks=tuple(record.lockout_risks),
+                peers=dict(record.peers),
+                read_s=self.timer.read_s.get(name, 0.0),
+            )
+            for name, record in self._records.items()
+        }
+
+    def restore(self, hosts: Mapping[str, SavedHost]) -> None:
+        """Continue with the baselines that an earlier process of this drill has saved."""
+        stored = json.loads((self.log.directory / FILE).read_bytes())["hosts"] if hosts else {}
+        for name, host in hosts.items():
+            state = stored[name].get("before")
+            before = None if state is None else HostState.model_validate(state)
+            details = host.model_dump(exclude={"read_s"})
+            self._records[name] = HostStatesAroundFault(before, **details)
+            self.timer.read_s[name] = host.read_s
+            if before is not None and name in self._readers:
+                self._readers[name].hold_refusals(before)
 
     def _read_host_baselines(self, previous: PreviousDrillFactsCache) -> None:
         self.log.waiting("reading what each host runs, answers and keeps")

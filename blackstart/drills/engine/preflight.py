@@ -34,6 +34,7 @@ from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
+from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
@@ -94,6 +95,10 @@ ENDINGS = {
     FaultReversibility.IRREVERSIBLE: "it cannot be reverted",
 }
 
+TWO_HALVES = (
+    "blackstart goes down with {0}, and finishes this drill after the boot. Nothing can report it "
+    "if {0} never returns. Monitors, canaries and failovers are not observed"
+)
 STAND_INS = {
     SiteKind.TWIN: "twins (copies in QEMU, instead of the real machines)",
     SiteKind.SIMULATED: "the whole site is simulated",
@@ -238,6 +243,7 @@ class DrillPreflight(DrillComponent):
                     site.inventory, self._retry_if_silent(facts()), drill.plans
                 )
             self.log.save_facts("facts-before.json", drill.before)
+            self._mark_if_inside(site)
             self.measurements = create_measurements(drill)
             for measurement in self.measurements:
                 measurement.on_planned()
@@ -347,6 +353,24 @@ class DrillPreflight(DrillComponent):
         drill.min_duration_s = tuned.hold_s
         drill.downtime_s = drill.plan.planned_downtime_s
         self._show_strength(tuned)
+
+    def _mark_if_inside(self, site: SiteDrivers) -> None:
+        """Record in the fault's strength, and say, that it affects this machine."""
+        drill = self.drill
+        requests = (
+            SafetyGuardContext(site, drill.options, plan, drill.before) for plan in drill.plans
+        )
+        if not any(map(runs_inside, requests)):
+            return
+        inside = drill.plan.strength.model_copy(update={"from_inside": True}).model_dump(
+            mode="json"
+        )
+        drill.plans = [drill.plan.with_parameters({strength.KEY: inside}), *drill.plans[1:]]
+        self.log.write(strength.STEP, **inside)
+        if drill.options.plan_only:
+            self.log.notice(strength.INSIDE_LIMITS)
+        if drill.reboots_own_machine:
+            self.log.notice(TWO_HALVES.format(drill.plan.target))
 
     def _show_strength(self, tuned: ParameterizedFault) -> None:
         """Journal and display the fault's parameters, and what they leave untested."""

@@ -6,6 +6,7 @@ can undo the fault.
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
@@ -31,6 +32,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.durations import format_time_left
 from blackstart.model.values.observed import stored_keys
+from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.runtime.invocation import program_command
 
 # The keys of ``FaultPlan.parameters`` that are read outside this package; each has a property.
@@ -303,6 +305,8 @@ def manual_command(inventory: Inventory, host: str, command: str) -> str:
     address = node.address if node else inventory.guests[host].address
     if access is None:
         return f"{command}  # on the console of {host} ({address})"
+    if host in local_nodes(inventory):
+        return command if os.geteuid() == 0 else f"sudo sh -c {words}"
     if access.user != "root" and access.sudo:  # -t: sudo may prompt for a password
         return (
             f"{ssh_command(access, str(address), 'ssh', '-t')} {shlex.quote(f'sudo sh -c {words}')}"

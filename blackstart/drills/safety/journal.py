@@ -36,6 +36,8 @@ JUDGED = "drill.judged"
 """The step that ends a ``drill.fault`` block. ``drill.end`` follows when its test has ended."""
 CUSTOM_INVARIANTS, BLOCK_AFTER_BOOT = "invariants.custom", "block.after-boot"
 """The steps that name a user's invariants, and say that a user's block missed the outage."""
+REBOOTING, RESUMED = "drill.rebooting", "drill.resumed"
+"""The steps between which the machine that runs the drill has rebooted."""
 VERBATIM_FIELDS = {
     "drill.begin": ("site", "inventory", TWIN_OF),
     "fault.planned": ("plan",),

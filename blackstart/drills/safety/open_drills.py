@@ -28,9 +28,12 @@ from blackstart.drills.safety.state_directory import (
 )
 from blackstart.errors import JournalError, UsageError
 from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.permissions import sudo_caller
 from blackstart.runtime.redaction import mask
 
 SUFFIX = ".open"
+CHECKPOINT = "checkpoint.json"
+"""The file that a drill's directory has while its second half, after a reboot, is outstanding."""
 MOST_SAID = 4000
 """The maximum length of the fault description that an entry stores in case its journal is lost."""
 
@@ -165,6 +168,26 @@ def read_open_drills(
 def sites_with_open_drills(directory: Path) -> list[str]:
     """Return the names of the sites that have an entry in the list of open drills."""
     return sorted({file.stem.rpartition(".")[0] for file in directory.glob(f"*.*{SUFFIX}")})
+
+
+def awaits_second_half(directories: Iterable[Path]) -> bool:
+    """Return whether one of these drills continues after a boot, which then publishes them all."""
+    return any((directory / CHECKPOINT).exists() for directory in directories)
+
+
+def own_drills_awaiting_second_half(directory: Path) -> list[Path]:
+    """Return the directories of the open drills that this user began before a reboot.
+
+    Another user's are left out, because closing a drill resolves the secrets of its inventory.
+    """
+    caller = sudo_caller()
+    owners = {os.geteuid(), *([caller.uid] if caller else [])}
+    return [
+        entry.journal.parent
+        for site in sites_with_open_drills(directory)
+        for entry in read_open_drills(directory, site)[0]
+        if entry.owner in owners and os.access(entry.journal.parent / CHECKPOINT, os.R_OK)
+    ]
 
 
 def _remove_entry_command(file: Path) -> str:

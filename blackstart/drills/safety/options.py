@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import StrEnum
 from itertools import chain, count
 from pathlib import Path
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NoReturn, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.model.faults.parameters import Value
 from blackstart.model.results.finding import Finding
+from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import PastDrill
 
 AUTO: Final = "auto"
@@ -88,6 +90,40 @@ class DrillObserver:
         """Handle the end of a drill, whose journal is closed; its files are in ``directory``."""
 
 
+class RunSettings(Record):
+    """Where and how a run of drills is published, for a process that continues it after a boot.
+
+    Attributes:
+        directory: The working directory.
+        drills_option: The value of ``--drills`` in printed commands.
+        allure_directory: The value of ``--alluredir``, if any.
+        schedule: The name of the schedule that started the run, if any.
+    """
+
+    directory: Path
+    inventory: Path
+    drills_option: str
+    reports: Path
+    allure_directory: Path | None
+    schedule: str
+    is_unattended: bool
+    is_published: bool
+
+
+class RebootHandOver(Protocol):
+    """What a drill needs from its run in order to reboot the machine that runs blackstart."""
+
+    @property
+    def settings(self) -> RunSettings:
+        """The settings of the run."""
+
+    def announce(self, node: str, due: datetime) -> list[str]:
+        """Notify the owner of the reboot, and by when a result should follow; return the errors."""
+
+    def end_run(self) -> NoReturn:
+        """End the run without a verdict, and with an exit code other than 0."""
+
+
 @dataclass(frozen=True, slots=True)
 class DrillOptions:
     """The options and paths of one drill run.
@@ -116,6 +152,8 @@ class DrillOptions:
       It is set if the run ends with the missing consents, which refusals then omit.
     - ``unsupported_command``: returns the error of a test's command that the simulation lacks.
     - ``past_drills``: returns the latest real drills of a site, oldest first.
+    - ``allow_self``: the fault may affect the machine that runs blackstart.
+    - ``hand_over``: set if the scenario can continue after a reboot of that machine.
     """
 
     scenario: str
@@ -147,6 +185,8 @@ class DrillOptions:
     has_record: Callable[[], bool] = lambda: True
     unsupported_command: Callable[[], Exception | None] = lambda: None
     run_id: str = ""
+    allow_self: bool = False
+    hand_over: RebootHandOver | None = None
 
 
 def unused_path(directory: Path) -> Path:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from operator import not_
 
-from pydantic import BaseModel, ConfigDict
+from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.model.faults.parameters import BY_NAME, DURATION, Value, is_at_least, number
 
@@ -14,6 +15,11 @@ STEP = "fault.strength"
 """The journal entry that holds a ``FaultStrength``."""
 KEY = "strength"
 """The key of the strength in ``FaultPlan.parameters``."""
+ALLOW_SELF = "--allow-self"
+INSIDE_LIMITS = (
+    "seen from inside: blackstart ran on the drilled machine, so its requests did not cross that "
+    "machine's NIC or firewall, and do not show what a client sees"
+)
 MARGIN_S = 15.0
 """The least time by which a default duration exceeds a timeout or a measured reboot."""
 
@@ -70,6 +76,9 @@ class FaultStrength(BaseModel):
         untested: The aspects of the real event for which the values are too weak.
         context: See ``RealisticFaultCriteria``.
         open_ended: The scenario decides while it runs how long the fault lasts.
+        from_inside: The fault affected the machine that ran blackstart. Such a pass does not speak
+            for a failure that was seen from outside.
+        timed_from_boot: That machine rebooted, and its clock could not time the whole downtime.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -79,6 +88,13 @@ class FaultStrength(BaseModel):
     untested: tuple[str, ...] = ()
     context: str = ""
     open_ended: bool = False
+    from_inside: bool = Field(default=False, exclude_if=not_)
+    timed_from_boot: bool = Field(default=False, exclude_if=not_)
+
+    @property
+    def qualifies_result(self) -> bool:
+        """Whether a result must be shown together with this strength."""
+        return bool(self.values) or self.from_inside
 
     @property
     def duration_s(self) -> float:
@@ -87,12 +103,15 @@ class FaultStrength(BaseModel):
 
     def covers(self, other: FaultStrength) -> bool:
         """Return whether a pass at this strength also speaks for ``other``, in the same drill."""
+        if self.from_inside and not other.from_inside:
+            return False
         own, others = other.defaults | self.values, self.defaults | other.values
         return all(is_at_least(own.get(name), value) for name, value in others.items())
 
     def matches(self, other: FaultStrength) -> bool:
-        """Return whether two runs of the same drill were equally strong."""
-        return self.covers(other) and other.covers(self)
+        """Return whether two runs of the same drill were equally strong, and timed alike."""
+        is_timed_alike = self.timed_from_boot == other.timed_from_boot
+        return self.covers(other) and other.covers(self) and is_timed_alike
 
     def formatted(self) -> dict[str, str]:
         """Return each value as ``--set`` takes it, without parameters of other versions."""
@@ -101,11 +120,16 @@ class FaultStrength(BaseModel):
 
     def describe(self) -> str:
         """Return the values for display, such as ``duration=5m protocols=nfs,smb``."""
-        return " ".join(f"{name}={text}" for name, text in self.formatted().items())
+        values = " ".join(f"{name}={text}" for name, text in self.formatted().items())
+        remarks = (
+            "requests from inside" * self.from_inside,
+            "times from the boot" * self.timed_from_boot,
+        )
+        return ", ".join(filter(None, (values, *remarks)))
 
     def options(self) -> list[str]:
         """Return the command line options that repeat a drill at this strength."""
-        return [
+        return [ALLOW_SELF] * self.from_inside + [
             word
             for name, text in self.formatted().items()
             if self.values[name] != self.defaults.get(name)

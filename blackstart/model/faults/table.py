@@ -63,6 +63,7 @@ class FaultKind:
         needs_internet: It has no effect on twins, which have no internet.
         may_share_kernel: It affects only the target's own processes and network, so it may run on
             the rack's container, which shares the user's kernel.
+        may_run_inside: With ``--allow-self``, its target may be the machine that runs blackstart.
         has_drill: Whether a scenario can inject it; otherwise it only names a consent and an undo.
         interrupts_shares: Which NFS or SMB shares become unavailable while their clients run.
         parameters: What ``--set`` can override, and what a consent can limit.
@@ -88,6 +89,7 @@ class FaultKind:
     needs_login: bool = field(default=True, kw_only=True)
     needs_internet: bool = field(default=False, kw_only=True)
     may_share_kernel: bool = field(default=False, kw_only=True)
+    may_run_inside: bool = field(default=False, kw_only=True)
     has_drill: bool = True
     parameters: tuple[FaultParameter, ...] = ()
     interrupts_shares: ShareScope | None = None
@@ -100,6 +102,7 @@ _HOST: tuple[Kind, ...] = ("nodes", "guests")
 SHIPPED: Mapping[str, FaultKind] = {
     "reboot": FaultKind(
         _NODE,
+        may_run_inside=True,
         reboots=True,
         boots_before_block=True,
         fencing="orderly",
@@ -153,6 +156,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-stop": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.nas",
         needs="clients",
         interrupts_shares="server",
@@ -162,6 +166,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-block": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.nas",
         needs="clients",
         interrupts_shares="server",
@@ -170,6 +175,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-stale": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.nas",
         needs="mounts",
         interrupts_shares="exports",
@@ -178,6 +184,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "memory": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.memory_fill",
         steps=(
             "blackstart.drills.faults.oom_victims:StartKilledServicesStep",
@@ -190,6 +197,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "service-restart": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.service_target",
         steps=(
             "blackstart.drills.faults.restore.steps:RestoreServiceStep",
@@ -204,13 +212,19 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "service-stop": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.unit_hold",
         may_share_kernel=True,
         parameters=(DURATION, UNITS),
     ),
     "guest-stop": FaultKind(_GUEST, stops_guest=True, fencing="never", parameters=(DURATION,)),
     "containers-lost": FaultKind(
-        _HOST, needs="compose", stops_guest=True, fencing="never", parameters=(DURATION,)
+        _HOST,
+        may_run_inside=True,
+        needs="compose",
+        stops_guest=True,
+        fencing="never",
+        parameters=(DURATION,),
     ),
     "guest-reboot": FaultKind(
         _GUEST,
@@ -231,6 +245,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     # With memory pressure it also fills a node's memory.
     "image-sync": FaultKind(
         _HOST,
+        may_run_inside=True,
         reverted_by="blackstart.drills.faults.image_sync:sync_maas_images",
         parameters=(MEMORY_SHARE,),
     ),
@@ -242,6 +257,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "service-kill": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.service_kill",
         steps=(
             "blackstart.drills.faults.daemon_steps:KillDaemonStep",
@@ -262,6 +278,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "nas-cut-off": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.nas_cut_off",
         needs="shares",
         interrupts_shares="client",
@@ -270,6 +287,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "internet-cut-off": FaultKind(
         _HOST,
+        may_run_inside=True,
         module="blackstart.drills.faults.internet.fault",
         needs_internet=True,
         fencing="never",
@@ -277,6 +295,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "rehearsal": FaultKind(
         _NODE,
+        may_run_inside=True,
         beside=True,
         fencing="never",
         steps=(
@@ -289,6 +308,7 @@ SHIPPED: Mapping[str, FaultKind] = {
     ),
     "restore": FaultKind(
         _HOST,
+        may_run_inside=True,
         beside=True,
         fencing="never",
         steps=(

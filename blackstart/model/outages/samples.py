@@ -34,7 +34,7 @@ class ProbeSeries(BaseModel):
     ``subject`` is the guest, host, server or service whose recovery it measures. ``broken`` says
     why the probe itself could not run, which says nothing about its target. ``skipped`` counts the
     requests that were due but not sent, and ``asked`` those that were sent, so that lost samples
-    are noticed.
+    are noticed. ``resumed_at`` is when sampling continued after a reboot of the probing machine.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -47,6 +47,16 @@ class ProbeSeries(BaseModel):
     broken: str | None = None
     skipped: int = 0
     asked: int | None = None
+    resumed_at: float | None = Field(default=None, exclude_if=lambda at: at is None)
+
+    def resuming(self, earlier: Sequence[ProbeSample]) -> "ProbeSeries":
+        """Return this series as the continuation of samples from before such a reboot."""
+        update = {
+            "samples": (*earlier, *self.samples),
+            "asked": self.asked and self.asked + len(earlier),
+            "resumed_at": self.samples[0].at if self.samples else None,
+        }
+        return self.model_copy(update=update)
 
 
 class ProbeOutage(BaseModel):
@@ -180,6 +190,7 @@ def gaps(series: ProbeSeries, began_at: float, ended_at: float) -> tuple[Samplin
 
 def coverage(series: ProbeSeries, began_at: float, ended_at: float) -> float:
     """Return the fraction of the expected samples that a probe took between two times."""
+    began_at = max(began_at, series.resumed_at or began_at)
     promised = max(1.0, (ended_at - began_at) / series.period_s)
     seen = sum(1 for sample in series.samples if began_at <= sample.at <= ended_at)
     return min(1.0, seen / promised)

@@ -41,6 +41,11 @@ class EngineVerdictReason(StrEnum):
         "unproven",
         "A drill from another computer took the lease, which had expired or was lost in a boot.",
     )
+    INTERRUPTED = (
+        "interrupted",
+        "unproven",
+        "With `--allow-self`: the reboot was not orderly, or its second half did not finish.",
+    )
     NOT_RECORDED = (
         "record",
         "unproven",

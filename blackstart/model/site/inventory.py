@@ -313,6 +313,9 @@ class Node(InventorySection):
     ssh: Ssh | None = None
     """The ssh login for this node, instead of the site's. Write ``none`` if it has no login; a NAS
     is then checked only through its clients' mounts."""
+    machine_id: str | None = None
+    """A hash of the node's ``/etc/machine-id``, as ``discover --host localhost`` writes it. On the
+    computer with this ID and the node's address, blackstart runs its commands without ssh."""
     out_of_band: Redfish | None = None
     """Access to the node's BMC over Redfish."""
     ipmi: Ipmi | None = None

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import hmac
 import re
+import socket
 from collections.abc import Iterator
+from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 
 from blackstart.linux.resolvers import upstream_servers
+from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Observed
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
 from blackstart.observe.collect.host.mounts import read_mounted
@@ -41,6 +45,34 @@ def describe_local_machine(root: Path = ROOT) -> Observed[LocalMachineFacts]:
         )
     except (OSError, ValueError, IndexError) as error:
         return Observed(source=SOURCE, error=f"{type(error).__name__}: {error}")
+
+
+def local_machine_id(root: Path = ROOT) -> str:
+    """Return a hash of this machine's ID, which machine-id(5) asks programs not to expose."""
+    machine_id = ""
+    with suppress(OSError):
+        machine_id = (root / "etc/machine-id").read_text().strip()
+    key = (machine_id or socket.gethostname()).encode()
+    return hmac.new(key, b"blackstart", "sha256").hexdigest()[:16]
+
+
+def local_addresses() -> frozenset[str]:
+    """Return this machine's addresses, without those of the loopback interface."""
+    machine = describe_local_machine().value
+    return frozenset(map(str, machine.addresses if machine else ()))
+
+
+def local_nodes(inventory: Inventory) -> tuple[str, ...]:
+    """Return the nodes whose ``machine_id`` shows that they are this machine.
+
+    The address must match too, because clones of one image may share an ID.
+    """
+    return tuple(
+        name
+        for name, node in inventory.nodes.items()
+        if node.machine_id and node.machine_id == local_machine_id()
+        if node.address.is_loopback or str(node.address) in local_addresses()
+    )
 
 
 def local_interface_to(address: str, root: Path = ROOT) -> str | None:

@@ -21,6 +21,7 @@ from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.site.inventory import HostService, SshAccess
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
+from blackstart.observe.collect.local_machine import local_machine_id
 from blackstart.observe.discover.naming import MOST, dump_yaml, one_line, to_host_label
 from blackstart.observe.discover.servers import Servers
 
@@ -94,6 +95,11 @@ class DiscoveredHost:
     def runs_entry(self) -> dict[str, Any]:
         """The ``runs:`` entry of the host; empty if it runs none of these services."""
         return {"runs": self.services} if self.services else {}
+
+    @property
+    def machine_id_entry(self) -> dict[str, str]:
+        """The node's ``machine_id:`` entry if it is this machine, which then needs no ssh."""
+        return {"machine_id": local_machine_id()} if self.here else {}
 
     def listens_on(self, port: int) -> bool:
         """Return whether the host listens on a port at the address where it was reached."""
@@ -205,8 +211,9 @@ class HostInventoryEntries:
             return {}
         for item in self.placed:
             if item.name == name:
-                default = {"ssh": True} if item.section == "guests" else {}
-                return (_ssh_override(item.host, self.hosts) or default) | item.host.runs_entry
+                is_guest = item.section == "guests"
+                entries = {"ssh": True} if is_guest else item.host.machine_id_entry
+                return entries | _ssh_override(item.host, self.hosts) | item.host.runs_entry
         return {}
 
     def ssh_entry_or_disabled(self, name: str) -> dict[str, Any]:
@@ -243,7 +250,7 @@ class HostInventoryEntries:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
             elif host.seen.kinds.known and not host.runs_any_of("proxmox"):
                 body["role"] = "host"
-            body |= _ssh_override(host, self.hosts) | host.runs_entry
+            body |= host.machine_id_entry | _ssh_override(host, self.hosts) | host.runs_entry
             yield dump_yaml({item.name: body}, 2)
         for why in self.left_out:
             yield f"  # left out: {one_line(why)}"

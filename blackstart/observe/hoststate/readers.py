@@ -109,15 +109,19 @@ def host_readers(  # noqa: PLR0913
     enters_declared: bool = False,
     is_brief: bool = False,
     cluster_views: ClusterReportSource | None = None,
+    own_addresses: Collection[str] = (),
 ) -> dict[str, HostAndGuestStateReader]:
     """Return a reader for each host with a login, which also reads that host's guests.
 
-    A caller that does not use ``guest_readers`` sets ``enters_declared``.
+    A caller that does not use ``guest_readers`` sets ``enters_declared``. No request from the
+    network is sent to ``own_addresses``, because it would bypass this machine's NIC and firewall.
     """
     readers = {}
     for host in hosts_with_login(inventory):
         readers[host] = reader = reader_for(inventory, runner, host, parts)
         reader.is_brief, reader.cluster_views = is_brief, cluster_views
+        if reader.outside is not None and reader.outside.address in own_addresses:
+            reader.outside = None
         scope = GuestInspectionScope(inventory, host, enters_declared)
         reader.guests = HypervisorReader(runner, scope, is_brief)
     return readers

@@ -135,7 +135,7 @@ def html_description(summary: DrillSummary, directory: Path) -> str:
         f"<p><b>Recovery (RTO)</b>: {escape(gist.recovery)}</p>",
     ]
     text += [f"<p>{escape(remark)}</p>" for remark in remarks_on_test(summary)]
-    if summary.strength.values:
+    if summary.strength.qualifies_result:
         text.append(f"<p><b>Strength</b>: {escape(summary.formatted_strength)}</p>")
     text += [f"<p><b>Untested</b>: {escape(aspect)}</p>" for aspect in summary.strength.untested]
     addresses = (item.reason for item in summary.invariants if item.name == ADDRESSES_RETURN)

@@ -15,6 +15,7 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.drills.safety.journal import (
     FILE_NAME,
     JUDGED,
+    RESUMED,
     TWIN_OF,
     DrillJournalEntry,
     ParsedDrillJournal,
@@ -25,6 +26,8 @@ from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.open_canaries import RECOVERED
 from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
+from blackstart.model.faults.strength import STEP as STRENGTH
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results import multi_drill, still_down
@@ -94,7 +97,16 @@ class RecordedDrill:
     @property
     def verdict_qualifiers(self) -> tuple[str, ...]:
         """The qualifiers that a page shows next to the verdict, such as ``simulated``."""
-        return () if self.kind is SiteKind.REAL else (self.kind.value,)
+        if self.kind is not SiteKind.REAL:
+            return (self.kind.value,)
+        return ("from inside",) * self.strength.from_inside
+
+    @property
+    def strength(self) -> FaultStrength:
+        """The strength of the drill's fault, and how it was observed."""
+        entries, resumed = self.journal.of(STRENGTH), self.first_entry_data(RESUMED)
+        clock = {"timed_from_boot": resumed["firmware_s"] is None} if resumed else {}
+        return FaultStrength.model_validate((entries[-1].data if entries else {}) | clock)
 
     @property
     def kind(self) -> SiteKind:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from blackstart.model.faults.strength import INSIDE_LIMITS
 from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
@@ -88,10 +89,22 @@ def describe_late_block(summary: DrillSummary) -> str:
     return machines and text
 
 
+def describe_inside_limits(summary: DrillSummary) -> Iterator[str]:
+    """Yield what a drill cannot show, because it ran on the machine that it affected."""
+    if summary.strength.from_inside and summary.marks.injected_at is not None:
+        yield INSIDE_LIMITS
+    if summary.strength.timed_from_boot and summary.marks.active_at is not None:
+        yield (
+            "the whole downtime is unknown, because no hardware clock or time server confirmed the "
+            "time of day; the times leave out the shutdown, the firmware and the boot loader"
+        )
+
+
 def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
     """Yield the sentences that a page needs about a drill's reboot, test and DHCP servers."""
     if summary.reboot is not None:
         yield f"The node {summary.reboot.describe()}."
+    yield from (f"{text[0].upper()}{text[1:]}." for text in describe_inside_limits(summary))
     if summary.several is not None:
         yield f"This test has one result for {summary.several}."
     if late_block := describe_late_block(summary):
@@ -177,11 +190,14 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
         took_s = None if summary.twin else recovery_s(recorded, summary)
         text = "everything recovered"
         if took_s is not None:
-            text += f" in {format_duration(took_s)}"
+            text += (
+                f" in {format_duration(took_s)}"
+                + " from the boot" * summary.strength.timed_from_boot
+            )
         elif not summary.twin:
             text += f"; no recovery time, because {explain_missing_time(summary)}"
         permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
-        return "; ".join((text, *permitted))
+        return "; ".join((text, *["seen from inside"] * summary.strength.from_inside, *permitted))
     return summary.reason
 
 

@@ -253,7 +253,7 @@ def _fill_drill_card(
     question_table.add_questions(card, details.rows)
     left = card if details.timeline is None else SubElement(card, "div")
     _add_recovery_time(left, details)
-    if summary.strength.values:
+    if summary.strength.qualifies_result:
         paragraph(left, f"Strength: {summary.formatted_strength}", "faint")
     _add_monitors(left, details)
     for aspect in summary.strength.untested:

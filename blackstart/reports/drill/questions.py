@@ -220,6 +220,8 @@ def held_s(recorded: RecordedDrill) -> float:
 
 def describe_origin(recorded: RecordedDrill) -> str:
     """Name the moment from which all recovery times of a drill count."""
+    if recorded.strength.timed_from_boot:
+        return "the boot began"
     delays = recorded.first_entry_data("fault.planned").get("plan", {}).get("later_s", {})
     if any(delays.values()):
         return "power returned to its host"

@@ -24,11 +24,11 @@ from blackstart.drills.safety.journal import (
     BLOCK_AFTER_BOOT,
     CUSTOM_INVARIANTS,
     JUDGED,
+    REBOOTING,
     recorded_verdict,
 )
 from blackstart.drills.safety.open_faults import open_plans_in
 from blackstart.drills.safety.scenario_id import ScenarioId
-from blackstart.model.faults import strength
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.outages import reboot_times, service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
@@ -46,7 +46,7 @@ from blackstart.model.results.dhcp_results import DhcpServerResult
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.multi_drill import MultiDrillResult
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.verdict import DRILL_FORMAT, Judgement, Verdict, worst
+from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -226,7 +226,7 @@ class DrillSummary(SummaryRecord):
             del written["measure"], written["services"]
         if not self.twin:
             del written["twin"]
-        if not self.strength.values:
+        if not self.strength.qualifies_result:
             del written["strength"]
         for name in ("stop_s", "forecast", "score", "fault_duration_s", "memory", "monitors"):
             if getattr(self, name) is None:
@@ -302,7 +302,7 @@ def summary_of(recorded: RecordedDrill) -> DrillSummary:
 
 
 def _migrated(summary: DrillSummary) -> DrillSummary:
-    if summary.format < DRILL_FORMAT:
+    if summary.format < 3:
         invariants = tuple(map(mark_not_applicable, summary.invariants))
         summary = summary.model_copy(update={"invariants": invariants})
     if summary.format > 1:
@@ -337,7 +337,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         _with_host_outage(HostOutages.model_validate(host), outcomes, injected_at or 0.0)
         for host in recorded.first_entry_data(service_outages.STEP).get("hosts", ())
     )
-    values = FaultStrength.model_validate(recorded.first_entry_data(strength.STEP))
+    values = recorded.strength
     curve = memory_curve_of(recorded)
     monitors = recorded.first_entry_data(monitor_results.STEP)
     several = recorded.journal.of(multi_drill.STEP)
@@ -498,6 +498,8 @@ def _explain_verdict(recorded: RecordedDrill, probes: Iterable[ProbeOutcome]) ->
 def _describe_interruption(recorded: RecordedDrill) -> str:
     if recorded.journal.of(JUDGED):
         return "the test did not finish: its fault is over, but it is still running or was killed"
+    if recorded.journal.of(REBOOTING) and not recorded.recover_entries:
+        return "the drill has rebooted the machine that runs it, and its second half has not ended"
     unfinished = [span.phase for span in _read_phases(recorded) if span.ended_at is None]
     where = f"in phase {unfinished[-1]}, " if unfinished else ""
     last_step = recorded.last_drill_entry.step

@@ -38,6 +38,7 @@ from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
 from blackstart.reports.drill.key_points import (
     describe_gaps,
+    describe_inside_limits,
     describe_late_block,
     describe_still_down,
     follow_up_times,
@@ -183,7 +184,9 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
 
 
 def _limit_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
-    """Yield what a drill cannot show, because it ran on twins or on a container."""
+    """Yield what a drill cannot show, because it ran on twins, inside, or on a container."""
+    for text in describe_inside_limits(summary):
+        yield LabelledOutputLine("limits", text, brief=True)
     if summary.twin:
         yield LabelledOutputLine("twin", TWIN_LIMITS, brief=True, cause=TWIN_LIMITS)
     if limits := summary.environment.get(CONTAINER):

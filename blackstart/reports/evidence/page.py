@@ -167,7 +167,7 @@ def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -
     if summary.test_id:
         yield "test", summary.test_id
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
-    if summary.strength.values:
+    if summary.strength.qualifies_result:
         yield "strength", summary.formatted_strength
     if summary.strength.untested:
         yield "untested", "; ".join(summary.strength.untested)

@@ -136,5 +136,8 @@ def _drill_results(host: str, history: DrillHistory) -> Iterator[HostVerifyResul
         if verdict is Verdict.PASS and line.flaky:
             verdict, reason = Verdict.FAIL, "this drill passes only some of the time"
         title = drill_title(line.scenario, line.targets)
-        reason = title if verdict is Verdict.PASS else f"{title}: {reason}"
+        if verdict is Verdict.PASS:
+            reason = title + ", seen from inside" * attempt.strength.from_inside
+        else:
+            reason = f"{title}: {reason}"
         yield HostVerifyResult(verdict=verdict, at=attempt.started, reason=reason)

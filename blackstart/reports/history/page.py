@@ -337,7 +337,7 @@ def _attempt_tooltip(attempt: DrillHistoryEntry) -> str:
     text = (
         f"{format_minute(attempt.started)}: {attempt.verdict}{' (simulated)' * attempt.simulated}"
     )
-    if attempt.strength.values:
+    if attempt.strength.qualifies_result:
         text += f" with {attempt.strength.describe()}"
     if attempt.recovery_s is None:
         return text

@@ -198,7 +198,7 @@ class DrillHistoryEntry(Record):
     measure: Measure = "probes"
     services: tuple[HostOutages, ...] = ()
     strength: FaultStrength = Field(
-        default=FaultStrength(), exclude_if=lambda strength: not strength.values
+        default=FaultStrength(), exclude_if=lambda strength: not strength.qualifies_result
     )
     refused: bool = Field(default=False, exclude_if=lambda refused: not refused)
     alert_s: float | None = Field(default=None, exclude_if=lambda value: value is None)

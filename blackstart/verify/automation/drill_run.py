@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.errors import BlackstartError
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
@@ -57,6 +58,12 @@ class DrillRun:
     def __post_init__(self) -> None:
         self._earlier_drills = frozenset(self.drills.glob("*"))
 
+    def include(self, directories: Iterable[Path]) -> None:
+        """Count these drills as part of the run, although an earlier process began them."""
+        self._earlier_drills = self._earlier_drills.difference(directories)
+        begins = (drill.stat().st_mtime for drill in self.list_new_drills())
+        self._started_at = min(begins, default=self._started_at)
+
     def list_new_drills(self) -> list[Path]:
         """Return the directories of the drills that this run has stored."""
         return sorted(set(self.drills.glob("*")) - self._earlier_drills)
@@ -67,7 +74,7 @@ class DrillRun:
         Only real drills get Allure's pages, which take seconds, and reach the status page, the
         metrics and the MQTT broker.
         """
-        if not self.list_new_drills():
+        if not self.list_new_drills() or awaits_second_half(self.list_new_drills()):
             return
         # The pages and their commands show these paths.
         self.drills = _relative_path(self.drills)

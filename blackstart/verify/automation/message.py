@@ -16,6 +16,7 @@ from blackstart.model.values.text import count
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import (
     MOST,
+    describe_inside_limits,
     describe_still_down,
     explain_verdict,
     setup_warnings,
@@ -131,6 +132,7 @@ def _describe_drill(
         yield f"  and {len(new) - MOST} more"
     if len(new) < len(causes):
         yield f"  {count(len(causes) - len(new), 'cause')} as above"
+    yield from (f"  {text}" for text in describe_inside_limits(summary))
     yield f"  evidence: {recorded.directory.absolute()}"
 
 

@@ -177,7 +177,7 @@ def _drill_gauges(site: Labels, lines: Iterable[ScenarioHistory]) -> tuple[Prome
     )
     for line in lines:
         labels, drill = _drill_labels(site, line), line.reported_drill
-        if drill.strength.values:
+        if drill.strength.qualifies_result:
             strength.series.append(({**labels, "strength": drill.strength.describe()}, 1.0))
         verdict.series += [
             ({**labels, "verdict": it.value}, float(it is drill.verdict)) for it in Verdict

@@ -13,6 +13,7 @@ import click
 
 from blackstart.drills.safety.journal import journals
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
+from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
@@ -71,15 +72,20 @@ def notifying_about_drills(
 
 
 def notify_about_drills(
-    inventory: Inventory, drills: Path, earlier_journals: frozenset[Path], exit_code: int | None
+    inventory: Inventory,
+    drills: Path,
+    earlier_journals: frozenset[Path],
+    exit_code: int | None,
+    *,
+    with_heartbeat: bool = True,
 ) -> None:
     """Send one notification about the new drills, if the inventory has ``notify:``.
 
     ``exit_code`` is pytest's, if it has ended. The deliveries are recorded in each drill's journal.
     """
-    if inventory.notify is None:
-        return
     journal_files = list_journal_files(drills) - earlier_journals
+    if inventory.notify is None or awaits_second_half(file.parent for file in journal_files):
+        return
     recorded = tuple(read_site_drills(journal_files, inventory.site))
     summary = _summarize_drills(inventory, drills, recorded)
     if summary.verdict is Verdict.PASS and exit_code == Verdict.FAIL.exit_code:
@@ -87,7 +93,9 @@ def notify_about_drills(
         lines = summary.body.splitlines()
         summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
     sent_at = datetime.now(UTC)
-    _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
+    deliveries = [*send_message(inventory.notify.to, summary).values()]
+    deliveries += send_heartbeat(inventory.notify.alive) if with_heartbeat else ()
+    _record_deliveries(recorded, summary, sent_at, deliveries)
 
 
 def _record_deliveries(

@@ -19,6 +19,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
 from blackstart.errors import UsageError
+from blackstart.linux.systemd import escape_specifiers, quote_unit_word
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.verify.automation import systemd
@@ -108,7 +109,8 @@ def format_service(schedule: DrillSchedule, python: str, state: str = "") -> str
     systemd sends SIGTERM only to the main process, so that the drill can revert its faults.
     ``state`` is the directory of locks and halts, if it is not the default one.
     """
-    environment = f"Environment={systemd.quote(f'BLACKSTART_STATE={state}')}\n" if state else ""
+    program = quote_unit_word(python)
+    environment = f"Environment={quote_unit_word(f'BLACKSTART_STATE={state}')}\n" if state else ""
     return f"""\
 # Written by blackstart schedule add. To remove it: blackstart schedule remove {schedule.name}
 [Unit]
@@ -118,8 +120,8 @@ Wants=network-online.target
 
 [Service]
 Type=oneshot
-WorkingDirectory={systemd.escape_specifiers(schedule.directory)}
-{environment}ExecStart={systemd.quote(python)} -P -m blackstart schedule run {schedule.name} --timed
+WorkingDirectory={escape_specifiers(schedule.directory)}
+{environment}ExecStart={program} -P -m blackstart schedule run {schedule.name} --timed
 KillMode=mixed
 TimeoutStopSec={STOP_TIMEOUT_S}
 

@@ -11,12 +11,22 @@ from pydantic import AwareDatetime, ValidationError
 
 from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import private_directory, write_private
+from blackstart.verify.automation import systemd
 from blackstart.verify.automation.schedule import DrillSchedule
+
+OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
+"""The outcome that each exit code of a drill stands for."""
+NOT_YET = "has not run yet"
 
 
 class _LastScheduledRun(Record):
     written: AwareDatetime
     outcome: str
+
+
+def describe_exit_code(code: int | str) -> str:
+    """Return the outcome for an exit code of a drill."""
+    return OUTCOMES.get(str(code), f"exit {code}")
 
 
 def save_outcome(schedule: DrillSchedule, outcome: str) -> None:
@@ -41,6 +51,18 @@ def last_run_time(schedule: DrillSchedule) -> datetime | None:
     """Return when the result was last saved, by a timed run or by ``schedule add``."""
     record = _read_last_run(schedule)
     return record.written if record else None
+
+
+def has_run_since_due(schedule: DrillSchedule, now: datetime) -> bool:
+    """Return whether the latest time of the calendar has had its run.
+
+    A timer can start that run again after a boot: if a power loss has erased its timestamp, or if
+    the machine has no hardware clock, and so began the boot at an earlier time of day.
+    """
+    record = _read_last_run(schedule)
+    if record is None or record.outcome == NOT_YET:
+        return False
+    return not systemd.elapsed_between(schedule.calendar, record.written, now)
 
 
 def delete_outcome(schedule: DrillSchedule) -> None:

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.linux.systemd import parse_properties
+from blackstart.linux.systemd import escape_specifiers, parse_properties
 from blackstart.model.repairs.units import enable_linger
 from blackstart.pace import paced
 from blackstart.runtime.failures import describe_failure
@@ -59,22 +59,6 @@ def unit_files(unit: str) -> tuple[Path, Path]:
 def is_installed(unit: str) -> bool:
     """Return whether a service or timer file with this name exists."""
     return any(map(os.path.lexists, unit_files(unit)))
-
-
-def escape_specifiers(text: str) -> str:
-    """Escape ``%``, which starts a specifier in a unit file."""
-    return text.replace("%", "%%")
-
-
-def quote(word: str) -> str:
-    """Quote one word for a unit file (systemd.syntax(7))."""
-    escaped = word.replace("\\", "\\\\").replace('"', '\\"')
-    return escape_specifiers(f'"{escaped}"' if re.search(r"[^\w@%+=:,./-]", word) else escaped)
-
-
-def quote_argument(word: str) -> str:
-    """Quote an argument of ``ExecStart=``, in which ``$`` would expand a variable."""
-    return quote(word.replace("$", "$$"))
 
 
 def format_timer(description: str, calendar: str, jitter_s: int = 0) -> str:

@@ -27,6 +27,8 @@ from blackstart.drills.engine.measurements.workloads import DrillWorkloads
 
 def create_measurements(drill: DrillContext) -> list[Measurement]:
     """Return a drill's measurements. Their hooks run in this order, and ``close`` in reverse."""
+    if drill.reboots_own_machine:  # no other measurement can outlive this process
+        return [DrillTestSuiteRunner(drill), ForecastRecorder(drill)]
     pods = PodOutageTimer(drill)
     resolvers = DnsOutageTimer(drill)
     service_outages = ServiceOutageRecorder(drill, pods, resolvers)

@@ -29,7 +29,7 @@ LONGEST_RETRY_S = 15.0
 class DrillTestSuiteRunner(Measurement):
     """The suites of one drill. Tests that name no host run on the targets of its faults."""
 
-    _before: dict[PytestSuite, PytestSuiteResult] = field(default_factory=dict)
+    baselines: dict[PytestSuite, PytestSuiteResult] = field(default_factory=dict)
     _judgements: list[Judgement] = field(default_factory=list)
 
     def on_approved(self) -> None:
@@ -47,7 +47,7 @@ class DrillTestSuiteRunner(Measurement):
                 continue
             with self.log.phase(NAME, suite.name):
                 self.log.waiting(f"running the testinfra suite {suite.name}")
-                run = self._before[suite] = self._run(suite)
+                run = self.baselines[suite] = self._run(suite)
                 self._report(run, "before")
                 if problems := steady_state_problems(run):
                     raise Refusal([f"steady-state: {problem}" for problem in problems])
@@ -57,7 +57,7 @@ class DrillTestSuiteRunner(Measurement):
 
         Each suite runs at least once, and only its last run counts. Raises ``DrillAborted``.
         """
-        for suite, before in self._before.items():
+        for suite, before in self.baselines.items():
             after = self._run_until_passing(suite, before, recovery.deadline)
             self._report(after, "after")
             self._judgements += judge_recovery(before, after, suite.selected_by)

@@ -44,6 +44,7 @@ from blackstart.model.faults.strength import RealisticFaultCriteria
 from blackstart.model.faults.undo import FIND_SAVED_TABLE
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.values.text import join_first
+from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.pace import paced
 
 EFFECT_S = paced(20.0)
@@ -102,7 +103,8 @@ class InternetCutOffFault(HostFault):
 
     def _survey(self, site: SiteDrivers) -> tuple[FaultStep, InternetCut, list[str]]:
         """Return the step, the extent of the cut, and the plan's notices."""
-        host = HostNetwork.read(site.runner, self.host(site))
+        is_local = self.host(site) in local_nodes(site.inventory)
+        host = HostNetwork.read(site.runner, self.host(site), is_local=is_local)
         if host.lines["missing"]:
             raise Rejected(f"{host.host}: the cut needs nft; install the package nftables there")
         machines = (site.inventory.nodes | site.inventory.guests).values()

@@ -53,13 +53,15 @@ class HostNetwork:
     lines: Mapping[str, Sequence[str]]
 
     @classmethod
-    def read(cls, runner: CommandRunner, host: str) -> HostNetwork:
-        """Query a host. Raises ``DriverError``."""
+    def read(cls, runner: CommandRunner, host: str, *, is_local: bool = False) -> HostNetwork:
+        """Query a host; a local one has no ssh session. Raises ``DriverError``."""
         result = runner.run(host, SURVEY, timeout_s=TIMEOUT_S)
         lines = defaultdict(list)
         for line in result.stdout.splitlines():
             kind, _, text = line.partition(" ")
             lines[kind].append(text)
+        if is_local:
+            lines["login"] = ["127.0.0.1"]
         network = cls(runner, host, lines)
         try:
             if network.links and network.routes and is_address(network.login):

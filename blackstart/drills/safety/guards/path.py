@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address
 
+from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -14,14 +15,17 @@ from blackstart.drills.safety.guards.base import (
 )
 from blackstart.drills.safety.guards.internet import refuse_tunnelled_login
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
+from blackstart.drills.safety.guards.undeclared import with_undeclared_guests
+from blackstart.drills.safety.own_machine.hazards import ELSEWHERE, find_hazards
+from blackstart.drills.safety.own_machine.position import OwnMachine, find_own_machine
+from blackstart.drills.safety.own_machine.unattended import find_obstacles
 from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
-from blackstart.model.network.address_map import address_map, parse_ip_address
+from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import JumpHost
-from blackstart.model.snapshots.facts import HostFacts
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.model.values.ip_addresses import Ip, address_or_none, canonical_address
 
@@ -70,7 +74,8 @@ class ControlPathSurvivesGuard:
     """Requires that blackstart neither runs on nor connects through what the fault takes down.
 
     blackstart connects by address, so name servers may go down. The exception is a BMC, or a power
-    switch without a timer, that is declared by name.
+    switch without a timer, that is declared by name. With ``--allow-self``, the fault may affect
+    this machine if blackstart survives it.
     """
 
     name = "own-path"
@@ -81,10 +86,12 @@ class ControlPathSurvivesGuard:
         if seen.value is None:
             return unreadable_refusal("the network of this machine", seen)
         here, falling = seen.value, _names_going_down(request)
+        own = find_own_machine(request, here)
+        is_login_local = own is not None and own.name == undo_host(request.plan)
         return (
-            self._check_own_machine(request, here)
+            (self._check_own_machine(request, own, here, falling) if own else None)
             or refuse_leased_undo(request, here)
-            or refuse_tunnelled_login(request)
+            or (None if is_login_local else refuse_tunnelled_login(request))
             or self._check_jump_hosts(request)
             or self._check_gateways(request.site.inventory, here, falling)
             or self._check_bmc_names(request, here, falling)
@@ -97,20 +104,25 @@ class ControlPathSurvivesGuard:
         )
 
     def _check_own_machine(
-        self, request: SafetyGuardContext, here: LocalMachineFacts
+        self,
+        request: SafetyGuardContext,
+        own: OwnMachine,
+        here: LocalMachineFacts,
+        falling: dict[Ip, str],
     ) -> str | None:
-        elsewhere = "run blackstart on a machine that the fault does not affect"
-        machines = address_map(request.site.inventory, request.facts)
-        declared = _addresses_by_name(request.site.inventory)
-        for name in (*request.affected_nodes, *sorted(request.expected_down)):
-            facts = request.facts.hosts.get(name)
-            # Two machines may use the same address on private networks, such as a VPN or a bridge.
-            is_elsewhere = declared[name] not in here.addresses and _reports(facts, declared[name])
-            for address in () if is_elsewhere else here.addresses:
-                if address == declared[name] or machines.machine_at(str(address)) == name:
-                    return f"blackstart runs on {name} itself ({address}); {elsewhere}"
-            if facts is not None and facts.boot_id.value == here.boot_id:
-                return f"blackstart runs in a container of {name} (same kernel); {elsewhere}"
+        """Refuse a fault that affects this machine, unless blackstart may and can run it."""
+        is_allowed = request.terms.allow_self
+        try:
+            hazard = next(find_hazards(request, own.name, here, falling), None)
+        except (DriverError, LookupError) as error:
+            hazard = f"the fault's effect on it is unknown ({error}); {ELSEWHERE}"
+        if hazard is not None:
+            return f"{own.evidence}, and {hazard}"
+        if not is_allowed:
+            return f"{own.evidence}; to drill it from inside, add --allow-self, or {ELSEWHERE}"
+        is_rebooted = own.name in request.plan.nodes_down
+        if obstacles := "; and ".join(find_obstacles(request, own.name) if is_rebooted else ()):
+            return f"{own.evidence}, and could not finish the drill after the boot: {obstacles}"
         return None
 
     def _check_jump_hosts(self, request: SafetyGuardContext) -> str | None:
@@ -195,10 +207,12 @@ class ControlPathSurvivesGuard:
         return None
 
 
-def _reports(facts: HostFacts | None, address: Ip) -> bool:
-    """Return whether a host has an address on one of its own interfaces, and not through NAT."""
-    interfaces = (facts.addresses.value or {}) if facts is not None else {}
-    return any(address in map(parse_ip_address, texts) for texts in interfaces.values())
+def runs_inside(request: SafetyGuardContext) -> bool:
+    """Return whether ``--allow-self`` applies: the fault affects the machine that runs it."""
+    if not request.terms.allow_self or request.site.twin:
+        return False
+    here = request.site.circumstances.describe_local_machine().value
+    return here is not None and find_own_machine(with_undeclared_guests(request), here) is not None
 
 
 def _has_surviving_resolver(here: LocalMachineFacts, falling: dict[Ip, str]) -> bool:

@@ -12,6 +12,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
+from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import (
     ParsedDrillJournal,
@@ -49,7 +50,8 @@ class PassedAttendedRunsGuard:
             return refusal
         if not terms.unattended:
             return SafetyGuardApproval(WATCHED if terms.watched else UNWATCHED)
-        site, strength = request.site.inventory.site, request.plan.strength
+        site = request.site.inventory.site
+        strength = request.plan.strength.model_copy(update={"from_inside": runs_inside(request)})
         passed = count_watched_passes(
             terms.drills, site, terms.scenario, strength, terms.test_id, plan=request.plan
         )
@@ -58,6 +60,7 @@ class PassedAttendedRunsGuard:
                 f"this drill has passed {NEEDED} times while a person watched"
             )
         values = f" with at least {strength.describe()}" if strength.values else ""
+        values += " from inside" * (strength.from_inside and not strength.values)
         if request.plan.reboot_command_hash is not None:
             values += " with the present `reboot_command`"
         if terms.schedule:
@@ -84,8 +87,8 @@ def count_watched_passes(  # noqa: PLR0913
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
     A test with several drills counts once. A pass does not count if it was below ``strength``, used
-    another reboot command than ``plan``, or has a damaged journal. Raises ``JournalError`` if the
-    directory cannot be read.
+    another reboot command than ``plan``, or has a damaged journal. Passes from inside and from
+    outside do not count for each other. Raises ``JournalError`` if the directory cannot be read.
     """
     passes: set[str] = set()
     for journal, begin in journals_of_scenario(drills, site, scenario, test_id):
@@ -103,7 +106,8 @@ def count_watched_passes(  # noqa: PLR0913
             steps[-1].data if (steps := reading.of(step)) else {}
             for step in (STEP, multi_drill.STEP)
         )
-        is_strong = FaultStrength.model_validate(values).covers(strength or FaultStrength())
+        recorded, required = FaultStrength.model_validate(values), strength or FaultStrength()
+        is_strong = recorded.covers(required) and recorded.from_inside == required.from_inside
         if recorded_verdict(reading) is Verdict.PASS and is_strong:
             passes.add(test.get("decided_in", journal.parent.name))
     return len(passes)

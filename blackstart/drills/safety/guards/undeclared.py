@@ -26,15 +26,20 @@ class UndeclaredGuestsGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Run the wrapped guard, counting undeclared guests as going down with their node."""
-        census, facts = request.facts.undeclared_at_start, request.facts
-        if census is None or not facts.undeclared_guests:
-            return self.guard.refuse(request)
-        inventory = with_census_additions(request.site.inventory, census)
-        keys = undeclared_keys(inventory)
-        guests = facts.guests | {name: facts.undeclared_guests[it] for name, it in keys.items()}
-        facts = facts.model_copy(update={"guests": guests})
-        site = replace(request.site, inventory=with_observed_placement(inventory, facts))
-        return self.guard.refuse(replace(request, site=site, facts=facts))
+        return self.guard.refuse(with_undeclared_guests(request))
+
+
+def with_undeclared_guests(request: SafetyGuardContext) -> SafetyGuardContext:
+    """Return a guard's input as if the undeclared guests were in the inventory."""
+    census, facts = request.facts.undeclared_at_start, request.facts
+    if census is None or not facts.undeclared_guests:
+        return request
+    inventory = with_census_additions(request.site.inventory, census)
+    keys = undeclared_keys(inventory)
+    guests = facts.guests | {name: facts.undeclared_guests[key] for name, key in keys.items()}
+    facts = facts.model_copy(update={"guests": guests})
+    site = replace(request.site, inventory=with_observed_placement(inventory, facts))
+    return replace(request, site=site, facts=facts)
 
 
 def undeclared_problems(request: SafetyGuardContext) -> Iterator[str]:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from blackstart.errors import UsageError
+from blackstart.linux.systemd import escape_specifiers, quote_argument, quote_unit_word
 from blackstart.verify.automation import systemd
 
 _DIRECTORY_KEY = "WorkingDirectory="
@@ -30,7 +31,7 @@ def format_watch_service(site: str, directory: Path, command: Sequence[str]) -> 
     for text in (str(directory), *command, *variables):
         if not text.isprintable():
             raise UsageError(f"a systemd unit cannot contain the control character in {text!r}")
-    environment = "".join(f"Environment={systemd.quote(it)}\n" for it in variables)
+    environment = "".join(f"Environment={quote_unit_word(it)}\n" for it in variables)
     program, *arguments = command
     return f"""\
 # Written by blackstart watch enable. To remove it: blackstart watch disable
@@ -41,8 +42,8 @@ Wants=network-online.target
 
 [Service]
 Type=oneshot
-{_DIRECTORY_KEY}{systemd.escape_specifiers(str(directory))}
-{environment}ExecStart={systemd.quote(program)} {" ".join(map(systemd.quote_argument, arguments))}
+{_DIRECTORY_KEY}{escape_specifiers(str(directory))}
+{environment}ExecStart={quote_unit_word(program)} {" ".join(map(quote_argument, arguments))}
 SuccessExitStatus=1 3
 """
 
@@ -58,7 +59,7 @@ def install_watch_timer(site: str, calendar: str, command: Sequence[str]) -> Non
 
 def find_site_of_timer(inventory_file: Path) -> str | None:
     """Return the site whose watch service uses this inventory file, without loading the file."""
-    argument = f" {systemd.quote_argument(f'--inventory={inventory_file}')} "
+    argument = f" {quote_argument(f'--inventory={inventory_file}')} "
     for file in systemd.unit_directory().glob(f"{watch_unit('*')}.service"):
         with suppress(OSError, UnicodeDecodeError):
             if argument in file.read_text("utf-8"):

@@ -1,0 +1,34 @@
+"""What the second half needs besides the drill's own files, until the drill is published."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from blackstart.drills.engine.host_states import SavedHost
+from blackstart.drills.safety.open_drills import CHECKPOINT
+from blackstart.drills.safety.options import RunSettings
+from blackstart.model.values.observed import Record
+from blackstart.observe.suites.model import PytestSuite, PytestSuiteResult
+
+
+class RebootCheckpoint(Record):
+    """The state of a drill just before its own machine reboots.
+
+    Attributes:
+        is_local: Whether the node is reached without ssh, even if its address changes.
+        timeout_factors: The measured slowness of each host.
+        suites: Each testinfra suite, with its result before the fault.
+    """
+
+    node: str
+    unit: str
+    is_local: bool
+    run: RunSettings
+    timeout_factors: dict[str, int]
+    hosts: dict[str, SavedHost]
+    suites: list[tuple[PytestSuite, PytestSuiteResult]]
+
+
+def read_checkpoint(directory: Path) -> RebootCheckpoint:
+    """Read a drill's checkpoint. Raises ``OSError`` or ``ValueError``."""
+    return RebootCheckpoint.model_validate_json((directory / CHECKPOINT).read_bytes())

@@ -1,0 +1,57 @@
+"""Close a reboot drill whose second half has left no result."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+from blackstart.drills.engine.log import DrillLogWriter
+from blackstart.drills.engine.own_reboot.boot_clock import ShiftedClock
+from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint
+from blackstart.drills.safety.journal import (
+    FILE_NAME,
+    REBOOTING,
+    RESUMED,
+    DrillJournal,
+    ParsedDrillJournal,
+    read,
+)
+from blackstart.drills.safety.open_faults import CLOSED, open_plans_in
+from blackstart.drills.safety.options import DrillObserver
+from blackstart.drivers.time import SystemClock
+from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.verdict import Judgement
+
+
+def describe_missing_result(journal: ParsedDrillJournal, checkpoint: RebootCheckpoint) -> str:
+    """Say how far a drill without a verdict has come."""
+    if not journal.of(REBOOTING):
+        return f"the drill was killed, or {checkpoint.node} lost power, before the reboot"
+    if journal.of(RESUMED):
+        return f"the second half was killed, or {checkpoint.node} lost power, after the reboot"
+    return (
+        "the second half did not start after the reboot command, for example because blackstart's "
+        f"installation was missing at boot; see: sudo journalctl -u {checkpoint.unit}"
+    )
+
+
+def close_as_unproven(directory: Path, checkpoint: RebootCheckpoint, reason: str = "") -> str:
+    """End a drill's journal unless it has a verdict, and return the reason that it has got.
+
+    The fault is closed too: this code runs on its target, which therefore is up. The caller holds
+    the site's lock. Raises ``JournalError``.
+    """
+    stored = read(directory / FILE_NAME)
+    if stored.of("drill.end"):
+        return ""
+    reason = reason or describe_missing_result(stored, checkpoint)
+    clock = ShiftedClock(stored.entries[-1].at - SystemClock().monotonic())
+    with closing(DrillJournal(directory, clock)) as journal:
+        log = DrillLogWriter(journal, DrillObserver(), directory)
+        log.verdicts += (Judgement.model_validate(entry.data) for entry in stored.of("judgement"))
+        log.record_unproven(EngineVerdictReason.INTERRUPTED, checkpoint.node, reason)
+        how = "reverted" if stored.of(REBOOTING) else "untouched"
+        for plan in open_plans_in(stored):
+            log.write(CLOSED, fault=plan["fault"], target=plan["target"], how=how)
+        log.close()
+    return reason
