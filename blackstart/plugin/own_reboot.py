@@ -15,7 +15,6 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.local_machine import local_addresses
 from blackstart.plugin.outcome import EXIT_CODES
 from blackstart.plugin.publishing import PUBLISHING
-from blackstart.plugin.results import RESULTS
 from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.targets import target_of
 from blackstart.runtime.invocation import inventory_file
@@ -65,11 +64,9 @@ class PytestHandOver:
         )
 
     def announce(self, node: str, due: datetime) -> list[str]:
-        """Send the notification, and keep this process from recording a result for the test."""
+        """Send the notification, and return an error for each failed delivery."""
         from blackstart.verify.automation.own_reboot import announce_reboot
 
-        if (run := self.item.config.stash[RESULTS].run_of(self.item)) is not None:
-            run.on_close.clear()
         inventory = self.item.stash[DRILL].inventory
         return announce_reboot(inventory, node, due) if self.settings.is_published else []
 

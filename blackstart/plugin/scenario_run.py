@@ -21,6 +21,7 @@ from allure_pytest.utils import (
 from blackstart.drills.engine.scenario_errors import is_from_user_code
 from blackstart.drills.engine.scenario_result import ScenarioResult
 from blackstart.drills.safety.drill_cache import READ_ERRORS
+from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
@@ -161,8 +162,9 @@ class ScenarioRun:
         result.close()
         if self._exit_codes or interruption or (result.judged and not self._is_expected_to_fail):
             self._allure.outcome = result.verdict, result.reason
-        for callback in self.on_close:
-            callback([pending.log.directory for pending in result.drills])
+        directories = [pending.log.directory for pending in result.drills]
+        for callback in () if awaits_second_half(directories) else self.on_close:
+            callback(directories)
 
     def _write_interim_summary(self, directory: Path) -> None:
         """Write ``summary.json`` for a user's code after the block. Its verdict is never a pass."""

@@ -221,6 +221,16 @@ class FaultPlan:
         return dict(self.parameters.get(POWER_ON_ERRORS, {}))
 
     @property
+    def has_changes(self) -> bool:
+        """Whether the fault consists of steps on its host, which ``changes_of`` parses."""
+        return "changes" in self.parameters
+
+    @property
+    def boot_id_before(self) -> str | None:
+        """The boot ID of a reboot's target when the plan was made."""
+        return self.state_before.get("boot_id")
+
+    @property
     def internet_cut(self) -> InternetCut | None:
         """The extent of the cut, if the fault takes the internet from its target."""
         stored = self.state_before.get(INTERNET_CUT)

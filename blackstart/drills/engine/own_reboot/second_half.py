@@ -123,7 +123,7 @@ class SecondHalfExecutor(DrillExecutor):
     def _inject(self) -> bool:
         """Record the evidence of the reboot. Return false, so that no follow-up fault runs."""
         node = self.drill.plan.target
-        old_id, new_id = self.drill.plan.state_before["boot_id"], BOOT_ID.read_text().strip()
+        old_id, new_id = self.drill.plan.boot_id_before, BOOT_ID.read_text().strip()
         has_booted = new_id != old_id
         if has_booted and self._gap.shutdown_s is None:
             self.log.record_unproven(

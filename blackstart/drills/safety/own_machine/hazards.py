@@ -78,7 +78,7 @@ def find_hazards(
 
 def _memory_hazards(request: SafetyGuardContext, machine: str) -> Iterator[str]:
     plan = request.plan
-    if machine not in request.expected_down | {plan.target} or "changes" not in plan.parameters:
+    if machine not in request.expected_down | {plan.target} or not plan.has_changes:
         return
     for change in changes_of(plan):
         if isinstance(change, FillMemoryStep):
