@@ -140,8 +140,7 @@ def hosts_to_read(
     Returns the hosts, and the reason for each one that was left out. ``inventories`` are Ansible
     inventory files, ``hypervisors`` are libvirt URLs, and ``plain`` has the default ssh settings.
     ``localhost`` is read without ssh unless another user or port is given. With ``own``, so is any
-    other name of this computer.
-    Raises ``UsageError``.
+    other name of this computer. Raises ``UsageError``.
     """
     found: dict[object, DiscoveryTarget] = {}
     left_out: list[str] = []
@@ -153,7 +152,10 @@ def hosts_to_read(
         way = (login.host.lower(), login.access.port, login.access.jump)
         plainly = (own or called == LOCAL) and not login.redirected and not given["port"]
         plainly = plainly and given["user"] in ("", local_user())
-        new = DiscoveryTarget(called, login.host, login.access, own=plainly)
+        access = login.access
+        if plainly and not own and login.other_user:  # root may have no login
+            access = access.model_copy(update={"user": login.other_user})
+        new = DiscoveryTarget(called, login.host, access, own=plainly)
         known = found.get(way, replace(new, other_user=login.other_user, note=login.note))
         found[way] = replace(known, libvirt=known.libvirt or libvirt)
 

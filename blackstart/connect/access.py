@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import CommandRunner, Tunnel
 from blackstart.drivers.local import LocalCommandRunner
 from blackstart.drivers.reachability import UnreachableEndpoints
@@ -25,6 +24,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, SshLogin
 from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.pace import paced
+from blackstart.runtime.permissions import user_name
 from blackstart.runtime.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path
 
@@ -152,8 +152,7 @@ def sudo_login(runner: SshRunner, host: str, target: SshTarget) -> SudoLogin:
 def local_sudo_login(runner: LocalCommandRunner, host: str) -> SudoLogin:
     """Return the ``SudoLogin`` of this process, which uses sudo on the local ``host``."""
     assert runner.sudo is not None
-    user = user_at_host().partition("@")[0]
-    return SudoLogin(LOCAL, user, host, runner.sudo, partial(runner.privilege, host))
+    return SudoLogin(LOCAL, user_name(), host, runner.sudo, partial(runner.privilege, host))
 
 
 def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:

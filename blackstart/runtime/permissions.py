@@ -5,6 +5,7 @@ A file that root writes gets the owner of its directory or, if that is root, the
 
 from __future__ import annotations
 
+import getpass
 import os
 import stat
 from collections.abc import Iterator
@@ -23,6 +24,14 @@ class SudoUser(NamedTuple):
     name: str
     uid: int
     gid: int
+
+
+def user_name() -> str:
+    """Return the name of this process's user, or its uid if it has none."""
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return f"user {os.getuid()}"
 
 
 def sudo_caller() -> SudoUser | None:

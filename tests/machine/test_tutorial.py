@@ -1,4 +1,4 @@
-"""The tutorial's commands work against a real host, and print the output that it shows."""
+"""The tutorial's commands work on a real host, and print the output that it shows."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_every_block_of_the_page_belongs_to_a_step():
     assert 2 * sum(bool(block) for step in STEPS for block in step) == PAGE.count("```") > 0
 
 
-@needs("ip", "ssh", "sshd", "ssh-keygen")
+@needs("ip")
 @pytest.mark.timeout(3 * TIMEOUT_S)
 def test_tutorial_works_as_printed_and_cleans_up(tmp_path):
     outdated, report = [], ""
@@ -51,9 +51,8 @@ def test_tutorial_works_as_printed_and_cleans_up(tmp_path):
             if sample and not matches(sample, result.stdout):
                 outdated.append(commands)
             if address := re.search(r"open file://(\S+)", result.stdout):
-                report = re.sub(r"<[^>]*>", "", shell(site.workstation, f"cat {address[1]}"))
+                report = re.sub(r"<[^>]*>", "", shell(site.host, f"cat {address[1]}"))
 
         assert outdated == []
         assert [part for part in (*REPORT_PARTS, "3 passed, 1 failed") if part not in report] == []
         assert shell(site.host, LEFTOVERS) == ""
-        assert shell(site.workstation, LEFTOVERS) == ""

@@ -8,7 +8,6 @@ Each file has a sticky bit too, so that systemd-tmpfiles(8) does not delete it.
 from __future__ import annotations
 
 import errno
-import getpass
 import os
 import socket
 import stat
@@ -18,7 +17,12 @@ from functools import lru_cache
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.runtime.permissions import chown_to_sudo_caller, sudo_caller, sync_directory
+from blackstart.runtime.permissions import (
+    chown_to_sudo_caller,
+    sudo_caller,
+    sync_directory,
+    user_name,
+)
 
 VARIABLE = "BLACKSTART_STATE"
 DEFAULT = Path("/var/tmp/blackstart")  # noqa: S108 - symlinks and pipes are refused
@@ -144,11 +148,7 @@ def _set_sticky_mode(file: int, mode: int) -> None:
 
 def user_at_host() -> str:
     """Return ``user@host`` for this process, using the uid if the user has no name."""
-    try:
-        user = getpass.getuser()
-    except (KeyError, OSError):
-        user = f"user {os.getuid()}"
-    return f"{user}@{socket.gethostname()}"
+    return f"{user_name()}@{socket.gethostname()}"
 
 
 def unwritable_state_message(path: Path, error: OSError) -> str:

@@ -122,7 +122,8 @@ exec nsenter --net --target "$first" ip -json address show""",
     process=r"""echo $(ps -o etimes= -p "$pid") \
         $(echo "$info" | sed -n 's/^Used memory: *\([0-9]*\) KiB/\1/p')""",
     # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
-    shutdown=f"{LXC.virsh} lxc-enter-namespace --noseclabel {{domain}} /bin/kill -s RTMIN+4 1",
+    # `lxc-enter-namespace` fails with cgroup v2. A container's ID is the PID of its init's parent.
+    shutdown=f"{LXC.virsh} domid {{domain}} | xargs pkill --signal RTMIN+4 --oldest --parent",
 )
 INSIDES: Mapping[LibvirtConnection, LibvirtGuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
 

@@ -17,8 +17,8 @@ KEY = "strength"
 """The key of the strength in ``FaultPlan.parameters``."""
 ALLOW_SELF = "--allow-self"
 INSIDE_LIMITS = (
-    "seen from inside: blackstart ran on the drilled machine, so its requests did not cross that "
-    "machine's NIC or firewall, and do not show what a client sees"
+    "seen from inside: blackstart ran on the drilled machine or its host, so its requests crossed "
+    "no NIC and no outer firewall, and do not show what a client sees"
 )
 MARGIN_S = 15.0
 """The least time by which a default duration exceeds a timeout or a measured reboot."""

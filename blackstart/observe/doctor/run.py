@@ -31,11 +31,13 @@ from blackstart.model.results.fixes import Fix
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
+from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.observe.collect.login import inspect_login
 from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 from blackstart.observe.probes import icmp
 from blackstart.observe.probes.plan import can_probe_over_ssh
 from blackstart.pace import paced
+from blackstart.runtime.permissions import user_name
 
 # --- BMCs, power switches, name servers, and whether this machine can send DHCP requests.
 
@@ -200,6 +202,8 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
         if is_nas_without_login(contacts.inventory, host):
             detail = "`ssh: none`: verify judges this NAS by what its clients mount"
         return (ConnectivityResult(thing=thing, state=ConnectivityState.CLOSED, said=detail),)
+    if is_local := host in local_nodes(contacts.inventory):
+        access = access.model_copy(update={"user": user_name()})
     try:
         login = inspect_login(contacts.runner, host, timeout_s=LOGIN_S)
     except KeyRefused as error:
@@ -233,7 +237,7 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
         )
         identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
     return (
-        reachable_result(thing, f"as {identity}"),
+        reachable_result(thing, f"{'this machine, without ssh, ' * is_local}as {identity}"),
         *_check_hypervisor(contacts, host, access.user),
     )
 
