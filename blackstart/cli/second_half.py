@@ -14,6 +14,7 @@ import json
 import sys
 from collections.abc import Iterator
 from contextlib import chdir, contextmanager, suppress
+from functools import partial
 from os import environ
 from pathlib import Path
 
@@ -90,7 +91,9 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
     options = DrillOptions(
         begin["scenario"], begin["budget_s"], None, directory, directory.parent, lease_directory()
     )
-    printer = ProgressPrinter(clock, lambda line: append_to_log(checkpoint.run, line))
+    printer = ProgressPrinter(
+        clock, partial(append_to_log, checkpoint.run), recorded.begin_entry.at
+    )
     with (
         longer_timeouts(checkpoint.timeout_factors),
         connect(

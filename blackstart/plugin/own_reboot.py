@@ -17,6 +17,7 @@ from blackstart.plugin.outcome import EXIT_CODES
 from blackstart.plugin.publishing import PUBLISHING
 from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.targets import target_of
+from blackstart.reports.drill.allure_logger import discard_further_results
 from blackstart.runtime.invocation import inventory_file
 from blackstart.runtime.shipped import is_source_copy, shipped_module_name
 
@@ -72,6 +73,7 @@ class PytestHandOver:
 
     def end_run(self) -> NoReturn:
         """End pytest as unproven, or as failed if an earlier test has failed."""
+        discard_further_results()
         has_failed = self.item.config.stash[EXIT_CODES].failed
         exit_code = BlackstartError.exit_code if has_failed else Unproven.exit_code
         pytest.exit("this machine is rebooting, and the drill continues after the boot", exit_code)

@@ -15,6 +15,7 @@ from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guards.consent import clock_is_behind
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.open_faults import open_faults
+from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.practice.simulation.clock import EPOCH
 from blackstart.practice.simulation.drivers import simulated_site
@@ -73,6 +74,12 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Mapping[SiteKind, tuple[Pa
         )
         for kind in SiteKind
     }
+
+
+def test_pass_from_outside_is_no_attended_pass_of_a_drill_from_inside(made):
+    drills = made[SiteKind.REAL][0].parent
+    assert count_watched_passes(drills, "lab", "one") == 1
+    assert count_watched_passes(drills, "lab", "one", FaultStrength(from_inside=True)) == 0
 
 
 def put(drills: tuple[Path, ...], into: Path, prefix: str) -> None:

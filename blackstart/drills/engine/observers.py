@@ -19,12 +19,12 @@ class ProgressPrinter(DrillObserver):
 
     clock: Clock
     write: Callable[[str], None]
-    _began: float | None = None
+    began_at: float | None = None
 
     def _print_line(self, text: str) -> None:
         now = self.clock.monotonic()
-        self._began = now if self._began is None else self._began
-        self.write(f"  {format_duration(now - self._began):>7}  {text}")
+        self.began_at = now if self.began_at is None else self.began_at
+        self.write(f"  {format_duration(now - self.began_at):>7}  {text}")
 
     def phase_begin(self, phase: str, detail: str) -> None:
         """Print the phase's name and detail."""

@@ -22,9 +22,12 @@ _HIDDEN = (ParameterMode.MASKED.value, ParameterMode.HIDDEN.value)
 class MaskingFileLogger(AllureFileLogger):
     """Allure's writer of results and attachments, with a mask before each write."""
 
+    is_muted = False
+
     def _report_item(self, item: Any) -> None:
         """Write a result, a container of fixtures, or the run's own errors."""
-        super()._report_item(_mask_fields(item))  # type: ignore[no-untyped-call]
+        if not self.is_muted:
+            super()._report_item(_mask_fields(item))  # type: ignore[no-untyped-call]
 
     @allure_commons.hookimpl
     def report_attached_file(self, source: str | Path, file_name: str) -> None:
@@ -58,6 +61,13 @@ def replace_file_logger(directory: Path) -> Callable[[], None]:
             manager.register(plugin)
 
     return restore
+
+
+def discard_further_results() -> None:
+    """Let this process write no more results, because another one finishes its test."""
+    for plugin in allure_commons.plugin_manager.get_plugins():
+        if isinstance(plugin, MaskingFileLogger):
+            plugin.is_muted = True
 
 
 def mask_for_allure(text: str) -> str:

@@ -164,8 +164,24 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
     assert (done.exit_code, "signed by " in done.output) == (0, True), done.output
 
 
+def test_drill_of_format_3_keeps_its_summary_and_is_packed_in_the_present_format(
+    home: Path,
+) -> None:
+    (drill,) = (home / "a5fa293e/reports/drills").iterdir()
+    stored = DrillSummary.model_validate_json((drill / "summary.json").read_bytes())
+
+    summary = write_files(drill)
+
+    assert (stored.format, summary.strength.from_inside) == (3, False)
+    assert (summary.verdict, summary.invariants) == (stored.verdict, stored.invariants)
+    for arguments in (["make", str(drill), "-o", "pack.zip"], ["verify", "pack.zip"]):
+        result = CliRunner().invoke(blackstart, ["evidence", *arguments])
+        assert result.exit_code == 0, result.output
+
+
 @pytest.mark.parametrize(
-    "version", [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc"]
+    "version",
+    [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc", "a5fa293e"],
 )
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import signal
 import subprocess
 import tempfile
 import time
@@ -122,8 +123,17 @@ class DebianHost:
     def reboot(self) -> None:
         """Shut the host down cleanly, and boot it again."""
         self.console("systemctl reboot")
-        self._nspawn.wait(TIMEOUT_S)
+        self.wait_until_off()
         self.boot()
+
+    def wait_until_off(self) -> None:
+        """Wait for the end of a shutdown or a reboot. The host stays off until ``boot``."""
+        self._nspawn.wait(TIMEOUT_S)
+
+    def cut_power(self) -> None:
+        """End all processes of the host at once."""
+        os.kill(int(self._init_pid()), signal.SIGKILL)
+        self.wait_until_off()
 
     def console(self, script: str) -> Result:
         """Run a script as root on the host, without using its network."""

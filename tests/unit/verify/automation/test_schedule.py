@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -235,3 +236,25 @@ def test_scheduled_run_on_an_excluded_date_is_recorded_as_skipped(
     assert CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"]).exit_code == 0
     assert schedule_result.outcome_since(wanted, began) == f"skipped (--except {always})"
     assert schedule_result.outcome_since(wanted, began + timedelta(days=7)) is None
+
+
+def calendar_that_elapsed(has_elapsed):
+    return SimpleNamespace(elapsed_between=lambda *_: has_elapsed)
+
+
+def test_timer_does_not_repeat_a_drill_of_this_machine_for_the_same_time(tmp_path, monkeypatch):
+    update = {"jitter_s": 0, "pauses": (), "words": ("--allow-self",)}
+    stored = odd(tmp_path).model_copy(update=update)
+    (tmp_path / "blackstart-weekly.service").write_text(format_service(stored, "python"))
+    runs = []
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
+    monkeypatch.setattr(
+        cli_schedule, "run_forwarding_signals", lambda words: runs.append(words) or 3
+    )
+
+    for is_due_again, expected_runs in ((False, 1), (False, 1), (True, 2)):
+        monkeypatch.setattr(schedule_result, "systemd", calendar_that_elapsed(is_due_again))
+        CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"])
+        assert len(runs) == expected_runs

@@ -1,0 +1,185 @@
+"""A Debian host drills its own reboot, as an ordinary user with sudo and without ssh."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+import time
+from datetime import date, timedelta
+
+import pytest
+
+from tests.support.machines.debian.host import TIMEOUT_S, debian_host
+from tests.support.paths import ROOT
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(5 * TIMEOUT_S)]
+
+UNIT = "blackstart-after-reboot-home.service"
+PYTHON = "/opt/blackstart/bin/python3"
+SETUP = f"""
+chmod o+x /root  # Python may be installed there
+mkdir -p /opt/blackstart/bin /srv/site
+ln -s {shlex.quote(sys.executable)} {PYTHON}
+cp {shlex.quote(sys.prefix)}/pyvenv.cfg /opt/blackstart/
+ln -s {shlex.quote(sys.prefix)}/lib /opt/blackstart/lib
+chown admin: /srv/site
+cat >/etc/systemd/system/notes.service <<END
+[Service]
+ExecStart=/usr/bin/python3 -m http.server --directory /srv/www 8171
+[Install]
+WantedBy=multi-user.target
+END
+systemctl enable --now notes
+"""
+EDIT_INVENTORY = f"""
+sed -i -e 's/^site: .*/site: home\\nhold: 3s\\nsettle: 3s/' -e '/^    machine_id:/a\\
+    boot_budget: 40s\\
+    may_break: {{reboot: {{until: {date.today() + timedelta(days=2)}}}}}' /srv/site/home.yaml
+"""
+DRILL = "drill --allow-self --arm home -k 'test_node_reboot[home]'"
+LEFTOVERS = "find /etc/systemd /run/systemd/system /srv/site -name 'blackstart-*' -o -name 'check*'"
+
+
+@pytest.fixture
+def host(tmp_path):
+    with debian_host(tmp_path) as host:
+        source = (str(ROOT / name) for name in ("blackstart", "checks", "inventory", "scenarios"))
+        for path in sorted({sys.base_prefix, sys.prefix, *source} - {"/usr"}):
+            target = f"/run/host/root{path}"
+            host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
+        host.reboot()
+        host.console(SETUP).check()
+        blackstart(host, "discover --host localhost -o home.yaml").check()
+        host.console(EDIT_INVENTORY).check()
+        yield host
+
+
+def blackstart(host, arguments):
+    return host.ssh(f"cd /srv/site && {PYTHON} -m blackstart {arguments}", user="admin")
+
+
+def run_first_half(host):
+    result = blackstart(host, DRILL)
+    assert not result.ok
+    assert "home reboots now" in result.output, result
+    host.wait_until_off()
+
+
+def wait_until(host, script):
+    deadline = time.monotonic() + TIMEOUT_S
+    while not host.console(script).ok:
+        assert time.monotonic() < deadline, script
+        time.sleep(0.2)
+
+
+def wait_for_second_half(host):
+    wait_until(host, f"! systemctl is-active {UNIT}")
+
+
+def read_only_attempt(host):
+    blackstart(host, "history --json history.json")
+    (drill,) = json.loads(host.console("cat /srv/site/history.json").check())["drills"]
+    (attempt,) = drill["attempts"]
+    return attempt
+
+
+@pytest.mark.smoke
+def test_healthy_reboot_passes_as_one_test_and_leaves_nothing(host):
+    run_first_half(host)
+    host.boot()
+    wait_for_second_half(host)
+
+    assert host.console(LEFTOVERS).check() == ""
+    attempt = read_only_attempt(host)
+    assert (attempt["verdict"], attempt["strength"]["from_inside"]) == ("pass", True)
+    result = host.console("cat /srv/site/reports/results/*-result.json").check()
+    assert json.loads(result)["status"] == "passed"
+    assert "seen from inside" in host.console("cat /srv/site/reports/drill.log").check()
+
+
+def test_service_that_does_not_start_fails_the_drill_by_name(host):
+    host.console(
+        "mkdir /run/notes; sed -i '/^ExecStart=/i ExecStartPre=/bin/ls /run/notes' "
+        "/etc/systemd/system/notes.service; systemctl daemon-reload"
+    ).check()
+    run_first_half(host)
+    host.boot()
+    wait_for_second_half(host)
+
+    attempt = read_only_attempt(host)
+    assert attempt["verdict"] == "fail"
+    assert "notes.service has failed" in attempt["reason"]
+
+
+def test_missing_installation_leaves_no_unit_and_the_next_command_closes_the_drill(host):
+    run_first_half(host)
+    link = f"/run/host/root{PYTHON}"
+    host.run_program("mv", link, f"{link}.away").check()
+    host.boot()
+    wait_for_second_half(host)
+    assert host.console("find /etc/systemd -name 'blackstart-*'").check() == ""
+    host.console(f"mv {PYTHON}.away {PYTHON}").check()
+
+    attempt = read_only_attempt(host)
+    assert attempt["verdict"] == "unproven"
+    assert "the second half did not start" in attempt["reason"]
+    assert host.console(LEFTOVERS).check() == ""
+
+
+def test_power_loss_in_the_second_half_is_unproven_and_the_next_boot_runs_nothing(host):
+    run_first_half(host)
+    host.boot()
+    wait_until(host, "grep -q drill.resumed /srv/site/reports/drills/*/journal.jsonl")
+    host.cut_power()
+    host.boot()
+
+    assert not host.console(f"systemctl cat {UNIT}").ok
+    attempt = read_only_attempt(host)
+    assert attempt["verdict"] == "unproven"
+    assert "lost power, after the reboot" in attempt["reason"]
+
+
+def test_power_loss_instead_of_the_shutdown_is_unproven(host):
+    host.console(
+        "systemd-run --unit=slow -p 'ExecStop=/bin/sleep 200' -p TimeoutStopSec=200 sleep infinity"
+    ).check()
+    blackstart(host, DRILL)
+    host.cut_power()
+    host.boot()
+    wait_for_second_half(host)
+
+    attempt = read_only_attempt(host)
+    assert attempt["verdict"] == "unproven"
+    assert "without the drill's orderly shutdown" in attempt["reason"]
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [
+        (
+            "echo 'notify: {to: [env:NTFY]}' >>/srv/site/home.yaml; "
+            "echo NTFY=json://127.0.0.1 >>/etc/environment",
+            "NTFY",
+        ),
+        (
+            "mkdir /mnt/site; mount -t tmpfs none /mnt/site; cp -a /srv/site/. /mnt/site; "
+            "rm -r /srv/site; ln -s /mnt/site /srv/site",
+            "may be erased at boot",
+        ),
+        (
+            "echo data /dev/null none >/etc/crypttab; mkdir -p /dev/mapper; touch /dev/mapper/data",
+            "the boot waits for the passphrase of data",
+        ),
+    ],
+    ids=["env-secret", "volatile-directory", "disk-passphrase"],
+)
+def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason):
+    host.console(change).check()
+
+    result = blackstart(host, DRILL)
+
+    assert result.exit_code == 3, result
+    assert "could not finish the drill after the boot" in result.output
+    assert reason in result.output
+    assert host.console(LEFTOVERS).check() == ""
