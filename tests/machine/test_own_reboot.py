@@ -171,8 +171,13 @@ def test_power_loss_instead_of_the_shutdown_is_unproven(host):
             "echo data /dev/null none >/etc/crypttab; mkdir -p /dev/mapper; touch /dev/mapper/data",
             "the boot waits for the passphrase of data",
         ),
+        (
+            "printf '%s\\n' '#!/bin/sh' 'case $* in *FSTYPE*/srv/site*) echo ecryptfs ;;' "
+            "'*) exec /bin/findmnt \"$@\" ;; esac' | install /dev/stdin /usr/local/bin/findmnt",
+            "is encrypted until its owner logs in",
+        ),
     ],
-    ids=["env-secret", "volatile-directory", "disk-passphrase"],
+    ids=["env-secret", "volatile-directory", "disk-passphrase", "encrypted-directory"],
 )
 def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason):
     host.console(change).check()
@@ -183,3 +188,20 @@ def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason
     assert "could not finish the drill after the boot" in result.output
     assert reason in result.output
     assert host.console(LEFTOVERS).check() == ""
+
+
+def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
+    host.console(
+        "echo admin:typed-secret | chpasswd; sed -i 's/NOPASSWD: //' /etc/sudoers.d/admin"
+    ).check()
+    type_password = "until grep -qs password output; do sleep 1; done; echo typed-secret"
+    command = shlex.quote(f"{PYTHON} -m blackstart {DRILL}")
+
+    result = host.ssh(
+        f"cd /srv/site; ({type_password}; until grep -q 'Script done' output; do sleep 1; done) | "
+        f"COLUMNS=400 script -efc {command} output",
+        user="admin",
+    )
+
+    assert result.exit_code == 3, result
+    assert "sudo on home would need a password" in result.output

@@ -90,6 +90,13 @@ def test_reboot_in_an_owners_scenario_is_refused_with_advice_to_use_testinfra(tm
     assert "--testinfra" in reason
 
 
+def test_reboot_is_refused_if_a_never_down_group_could_not_be_watched(tmp_path):
+    request = inside(tmp_path, reboot("a1"), hand_over=object())
+    inventory = request.site.inventory.model_copy(update={"never_down": {"dns": ()}})
+    request = replace(at(request, inventory=inventory), is_outlook=True)
+    assert "nothing could watch `never_down` (dns)" in refusal("own-path", request)
+
+
 def test_reboot_from_a_container_is_refused(tmp_path):
     request = inside(tmp_path, reboot("a1"), process=IN_DOCKER, hand_over=object())
     assert "cannot continue in a container" in refusal("own-path", request)
