@@ -196,6 +196,7 @@ def _add_latest_run(body: Element, contents: ReportContents) -> None:
     word = SubElement(line, "b", {"class": counts.verdict.value})
     word.text = "REFUSED" if first.attempt.refused and not others else counts.word
     word.tail = f" {counts.text if others else drill_title(first.scenario, first.targets)}"
+    word.tail += ", seen from inside" * (first.attempt.strength.from_inside and not others)
 
 
 def _add_past_runs(section: Element, line: ScenarioHistory, *, with_times: bool) -> None:

@@ -185,6 +185,8 @@ class StoredSiteStatus:
         else:
             text = f"{subject} booted{', some' * (len(set(methods)) > 1)} as a twin"
             detail += ". A twin does not test the hardware."
+        if any(line.reported_drill.strength.from_inside for line in self.history.lines):
+            detail += " Drills from inside do not show what a client sees."
         verdict = PASS
         if retests := self._awaited_retests():  # nothing blocks, but the last drill has failed
             verdict = UNPROVEN
