@@ -37,6 +37,15 @@ sed -i -e 's/^site: .*/site: home\\nhold: 3s\\nsettle: 3s/' -e '/^    machine_id
     boot_budget: 40s\\
     may_break: {{reboot: {{until: {date.today() + timedelta(days=2)}}}}}' /srv/site/home.yaml
 """
+ADD_RESTART_AND_SUITE = """
+sed -i 's/may_break: {reboot: {\\(until: [0-9-]*\\)}/&, service-restart: {\\1, units: [notes]}/' \\
+    /srv/site/home.yaml
+mkdir /srv/site/suite
+cat >/srv/site/suite/test_notes.py <<END
+def test_notes_runs(host):
+    assert host.service("notes").is_running
+END
+"""
 DRILL = "drill --allow-self --arm home -k 'test_node_reboot[home]'"
 LEFTOVERS = "find /etc/systemd /run/systemd/system /srv/site -name 'blackstart-*' -o -name 'check*'"
 
@@ -112,6 +121,27 @@ def test_service_that_does_not_start_fails_the_drill_by_name(host):
     assert "notes.service has failed" in attempt["reason"]
 
 
+def test_plain_pytest_runs_the_reboot_last_and_judges_a_suite_after_it(host):
+    host.console(ADD_RESTART_AND_SUITE).check()
+    scenarios = f"{ROOT}/scenarios -k 'test_node_reboot[home] or test_unit_restart'"
+    options = "--inventory home.yaml --arm home --allow-self --testinfra suite --rootdir ."
+
+    result = host.ssh(f"cd /srv/site && {PYTHON} -m pytest {scenarios} {options}", user="admin")
+    assert not result.ok
+    host.wait_until_off()
+    host.boot()
+    wait_for_second_half(host)
+
+    restart, reboot = host.console("ls -d /srv/site/reports/drills/*/").check().split()
+    restart, reboot = (
+        json.loads(host.console(f"cat {directory}summary.json").check())
+        for directory in (restart, reboot)
+    )
+    assert (restart["verdict"], reboot["verdict"]) == ("pass", "pass")
+    assert "testinfra" in [invariant["name"] for invariant in reboot["invariants"]]
+    assert restart["run_id"] == reboot["run_id"]
+
+
 def test_missing_installation_leaves_no_unit_and_the_next_command_closes_the_drill(host):
     run_first_half(host)
     link = f"/run/host/root{PYTHON}"
@@ -119,6 +149,7 @@ def test_missing_installation_leaves_no_unit_and_the_next_command_closes_the_dri
     host.boot()
     wait_for_second_half(host)
     assert host.console("find /etc/systemd -name 'blackstart-*'").check() == ""
+    assert not host.console(f"systemctl is-failed {UNIT}").ok
     host.console(f"mv {PYTHON}.away {PYTHON}").check()
 
     attempt = read_only_attempt(host)

@@ -23,6 +23,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.reports.drill.summary import write_summary
 from blackstart.reports.evidence.pack import (
     FINDINGS,
+    FORMAT,
     MANIFEST,
     PAGE,
     SIGNATURE,
@@ -297,7 +298,7 @@ def test_evidence_command_creates_and_verifies_a_pack(
     assert SIGNATURE in unzip(Path("pack.zip"))
     assert run("evidence", "nothing", "-o", "x.zip")[0] == 2
     assert run("evidence", "verify", "missing.zip")[0] == 2
-    later = {MANIFEST: json.dumps({"format": 6}).encode()}
+    later = {MANIFEST: json.dumps({"format": FORMAT + 1}).encode()}
     Path("pack.zip").write_bytes(as_zip(later))
     assert run(*check_it[:3]) == (
         2,

@@ -1,7 +1,8 @@
 """The two systemd units of a reboot drill of this machine (systemd.unit(5), systemd.service(5)).
 
 One runs the second half after the next boot. systemd itself moves its file to ``/run`` first, so it
-runs at most once, even if blackstart cannot start. No other unit is ordered after it.
+runs at most once, even if blackstart cannot start. No other unit is ordered after it, and an error
+does not leave it failed.
 
 The other exists only until the reboot. It stops after all ordinary services, and then appends the
 time to the first unit's file. Without that line, the shutdown was not an orderly one.
@@ -108,11 +109,10 @@ DefaultDependencies=no
 After=basic.target network.target network-online.target
 Conflicts=shutdown.target
 Before=shutdown.target
-CollectMode=inactive-or-failed
 
 [Service]
 ExecStartPre=+/bin/sh -c {quote_argument(remove)}
-ExecStart=/bin/sh -c {quote_argument(start)}
+ExecStart=-/bin/sh -c {quote_argument(start)}
 ExecStopPost=+/bin/rm -f /run/systemd/system/{self.name}
 SyslogIdentifier=blackstart
 KillMode=mixed

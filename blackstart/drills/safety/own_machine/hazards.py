@@ -118,7 +118,7 @@ def _service_hazards(request: SafetyGuardContext, process: OwnProcess) -> Iterat
     if (process.is_in_unknown_container and stops_containers) or (
         process.is_in_container and removes_containers
     ):
-        yield f"the fault may stop its container; install blackstart on {plan.target} itself"
+        yield f"the fault may stop its container; run it on {plan.target} itself"
 
 
 def _session_hazards(
