@@ -142,6 +142,19 @@ def test_plain_pytest_runs_the_reboot_last_and_judges_a_suite_after_it(host):
     assert restart["run_id"] == reboot["run_id"]
 
 
+def test_canary_runs_on_this_machine_without_ssh(host):
+    host.console(ADD_RESTART_AND_SUITE).check()
+    host.console(
+        "cd /srv; mkdir data; echo 'canaries: {db: {host: home, path: /srv/data}}' >>site/home.yaml"
+    ).check()
+
+    blackstart(host, "drill --allow-self --arm home -k test_unit_restart").check()
+
+    summary = json.loads(host.console("cat /srv/site/reports/drills/*/summary.json").check())
+    assert len(summary["workloads"]) == 1
+    assert host.console("ls -A /srv/data").check() == ""
+
+
 def test_missing_installation_leaves_no_unit_and_the_next_command_closes_the_drill(host):
     run_first_half(host)
     link = f"/run/host/root{PYTHON}"
