@@ -86,7 +86,7 @@ def _memory_hazards(request: SafetyGuardContext, machine: str) -> Iterator[str]:
             if available_mib - change.mib < MIN_AVAILABLE_MIB:
                 yield (
                     f"the fault would leave it less than {MIN_AVAILABLE_MIB} MiB of memory; run "
-                    "test_oom_kill, or a smaller share with --set share=PERCENT"
+                    "test_oom_kill, or fill less of it, as with --set share=50%"
                 )
 
 
