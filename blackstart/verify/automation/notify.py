@@ -72,12 +72,7 @@ def notifying_about_drills(
 
 
 def notify_about_drills(
-    inventory: Inventory,
-    drills: Path,
-    earlier_journals: frozenset[Path],
-    exit_code: int | None,
-    *,
-    with_heartbeat: bool = True,
+    inventory: Inventory, drills: Path, earlier_journals: frozenset[Path], exit_code: int | None
 ) -> None:
     """Send one notification about the new drills, if the inventory has ``notify:``.
 
@@ -93,9 +88,7 @@ def notify_about_drills(
         lines = summary.body.splitlines()
         summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
     sent_at = datetime.now(UTC)
-    deliveries = [*send_message(inventory.notify.to, summary).values()]
-    deliveries += send_heartbeat(inventory.notify.alive) if with_heartbeat else ()
-    _record_deliveries(recorded, summary, sent_at, deliveries)
+    _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 
 
 def _record_deliveries(

@@ -77,7 +77,14 @@ def publish_run(
             save_outcome(schedule, describe_exit_code(verdict.exit_code))
     if run.is_published:
         earlier = frozenset(journals(drills)) - of_run
-        notify_about_drills(inventory, drills, earlier, None, with_heartbeat=run.is_unattended)
+        recipients = inventory if run.is_unattended else _without_heartbeat(inventory)
+        notify_about_drills(recipients, drills, earlier, None)
         publisher = DrillRun(inventory, SiteKind.REAL, drills, run.reports)
         publisher.include(journal.parent for journal in of_run)
         publisher.publish(with_allure=with_allure)
+
+
+def _without_heartbeat(inventory: Inventory) -> Inventory:
+    """Drop ``notify.alive``, because a run by hand does not show that the schedules work."""
+    notify = inventory.notify and inventory.notify.model_copy(update={"alive": None})
+    return inventory.model_copy(update={"notify": notify})
