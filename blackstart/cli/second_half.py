@@ -80,7 +80,7 @@ def finish(directory: Path) -> None:
 
 
 def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) -> None:
-    """Continue a drill whose first half has sent its reboot command, and has written no more."""
+    """Run the second half, unless the first half ended without sending its reboot command."""
     recorded = read_directory(directory)
     journal, before, begin = recorded.journal, recorded.facts_before, recorded.begin_entry.data
     if before is None or REBOOTING not in (entry.step for entry in journal.entries[-2:]):
@@ -124,7 +124,7 @@ def close_if_abandoned(directory: Path) -> None:
             if units.is_pending():
                 return
             with hold_site_lock(inventory.site, "closing a reboot drill", SystemClock(), leases):
-                if not (directory / CHECKPOINT).exists():  # it has just been published
+                if not (directory / CHECKPOINT).exists():  # the second half has finished
                     return
                 with suppress(DriverError):  # without its checkpoint, the unit only removes itself
                     units.remove()

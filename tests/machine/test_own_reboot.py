@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-import time
 from datetime import date, timedelta
 
 import pytest
 
+from blackstart.drivers.time import SystemClock, wait_for
 from tests.support.machines.debian.host import TIMEOUT_S, debian_host
 from tests.support.paths import ROOT
 
@@ -76,10 +76,10 @@ def run_first_half(host):
 
 
 def wait_until(host, script):
-    deadline = time.monotonic() + TIMEOUT_S
-    while not host.console(script).ok:
-        assert time.monotonic() < deadline, script
-        time.sleep(0.2)
+    def poll():
+        return host.console(script).ok or None
+
+    assert wait_for(SystemClock(), poll, bound_s=TIMEOUT_S, poll_s=0.2), script
 
 
 def wait_for_second_half(host):

@@ -32,7 +32,7 @@ from blackstart.verify.automation.schedule_result import describe_exit_code, sav
 def announce_reboot(inventory: Inventory, node: str, due: datetime) -> list[str]:
     """Notify the owner that a node goes down, and return an error for each failed delivery."""
     notification = Notification(
-        Verdict.PASS,  # it is no alarm
+        Verdict.PASS,  # an announcement must not look like a failure
         f"{inventory.site}: {node} is going down for a reboot drill",
         f"A result should follow by {due:%a %H:%M %Z}. If none does, {node} has not come back: "
         "blackstart runs on it, and can report nothing until it has booted.",
@@ -65,22 +65,22 @@ def publish_run(
     default_results = run.reports / ALLURE_RESULTS if run.is_published else None
     for results in filter(None, (run.allure_directory, default_results)):
         write_result(directory, results)
-    of_run = {
+    run_journals = {
         journal
         for journal, begin in first_entries(journals(drills))
         if begin.get("run_id") == summary.run_id
     }
     if run.schedule and run.is_unattended:
-        verdict = worst(stored_summary(journal.parent).verdict for journal in of_run)
-        with suppress(UsageError):  # it has been removed
+        verdict = worst(stored_summary(journal.parent).verdict for journal in run_journals)
+        with suppress(UsageError):  # the schedule may not exist
             schedule = read_schedule(systemd.unit_files(unit_name(run.schedule))[0])
             save_outcome(schedule, describe_exit_code(verdict.exit_code))
     if run.is_published:
-        earlier = frozenset(journals(drills)) - of_run
+        earlier = frozenset(journals(drills)) - run_journals
         recipients = inventory if run.is_unattended else _without_heartbeat(inventory)
         notify_about_drills(recipients, drills, earlier, None)
         publisher = DrillRun(inventory, SiteKind.REAL, drills, run.reports)
-        publisher.include(journal.parent for journal in of_run)
+        publisher.include(journal.parent for journal in run_journals)
         publisher.publish(with_allure=with_allure)
 
 

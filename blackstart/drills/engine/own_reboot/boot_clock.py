@@ -88,7 +88,7 @@ def measure_gap(rebooting: DrillJournalEntry, began_at: float, shutdown_record: 
     clock, boot_start_s = SystemClock(), read_boot_start_s()
     shutdown_s = firmware_s = None
     boot_began_at = began_at
-    with suppress(ValueError):  # there is no record, or a power loss has torn it
+    with suppress(ValueError):  # the record is missing, or truncated by a power loss
         uptime_s, stopped_wall = map(float, shutdown_record.split(","))
         if uptime_s - rebooting.data["uptime_s"] <= MAX_SHUTDOWN_S:
             shutdown_s = round(uptime_s - rebooting.data["uptime_s"], 2)

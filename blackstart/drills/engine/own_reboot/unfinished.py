@@ -35,15 +35,15 @@ def describe_missing_result(journal: ParsedDrillJournal, checkpoint: RebootCheck
     )
 
 
-def close_as_unproven(directory: Path, checkpoint: RebootCheckpoint, reason: str = "") -> str:
-    """End a drill's journal unless it has a verdict, and return the reason that it has got.
+def close_as_unproven(directory: Path, checkpoint: RebootCheckpoint, reason: str = "") -> None:
+    """End a drill's journal as unproven, unless it already has a verdict.
 
     The fault is closed too: this code runs on its target, which therefore is up. The caller holds
     the site's lock. Raises ``JournalError``.
     """
     stored = read(directory / FILE_NAME)
     if stored.of("drill.end"):
-        return ""
+        return
     reason = reason or describe_missing_result(stored, checkpoint)
     clock = ShiftedClock(stored.entries[-1].at - SystemClock().monotonic())
     with closing(DrillJournal(directory, clock)) as journal:
@@ -54,4 +54,3 @@ def close_as_unproven(directory: Path, checkpoint: RebootCheckpoint, reason: str
         for plan in open_plans_in(stored):
             log.write(CLOSED, fault=plan["fault"], target=plan["target"], how=how)
         log.close()
-    return reason

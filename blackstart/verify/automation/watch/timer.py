@@ -31,7 +31,7 @@ def format_watch_service(site: str, directory: Path, command: Sequence[str]) -> 
     for text in (str(directory), *command, *variables):
         if not text.isprintable():
             raise UsageError(f"a systemd unit cannot contain the control character in {text!r}")
-    environment = "".join(f"Environment={quote_unit_word(it)}\n" for it in variables)
+    environment = "".join(f"Environment={quote_unit_word(variable)}\n" for variable in variables)
     program, *arguments = command
     return f"""\
 # Written by blackstart watch enable. To remove it: blackstart watch disable

@@ -42,5 +42,5 @@ def test_clock_that_went_backwards_is_not_trusted(measure):
 
 
 @pytest.mark.parametrize("record", ["", "1010.0,", "9000.0,15000.0"])
-def test_missing_torn_or_much_later_shutdown_is_not_the_drills(measure, record):
+def test_missing_truncated_or_much_later_shutdown_is_not_the_drills(measure, record):
     assert measure(record).shutdown_s is None

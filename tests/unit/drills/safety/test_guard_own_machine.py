@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from ipaddress import IPv4Address
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ from blackstart.drills.faults.memory_fill import FillMemoryStep
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.guards.path import runs_inside
-from blackstart.drills.safety.own_machine import hazards
+from blackstart.drills.safety.own_machine import hazards, unattended
 from blackstart.drivers.base import CommandResult
 from blackstart.model.snapshots.precondition_facts import LocalMount
 from tests.support.drills.guard_inputs import answer, at, planned, refusal, request_for, under
@@ -95,6 +96,24 @@ def test_reboot_is_refused_if_a_never_down_group_could_not_be_watched(tmp_path):
     inventory = request.site.inventory.model_copy(update={"never_down": {"dns": ()}})
     request = replace(at(request, inventory=inventory), is_outlook=True)
     assert "nothing could watch `never_down` (dns)" in refusal("own-path", request)
+
+
+@pytest.mark.parametrize(
+    ("now", "unattended_login", "is_refused"),
+    [("root", "key refused", True), ("root", "root", False), ("no route", "no route", False)],
+)
+def test_login_that_needs_the_ssh_agent_refuses_the_reboot(
+    tmp_path, monkeypatch, now, unattended_login, is_refused
+):
+    output = json.dumps({"a1": "root", "box": unattended_login})
+    monkeypatch.setattr(unattended, "module_command", lambda *_: ["echo", output])
+    monkeypatch.setattr(unattended, "read_logins", lambda _: {"a1": "root", "box": now})
+    request = inside(tmp_path, reboot("a1"), hand_over=object())
+    request = at(request, runner=ScriptedHost(""))
+
+    obstacles = "".join(unattended.find_obstacles(request, "a1"))
+
+    assert ("the login on box fails without your ssh agent" in obstacles) is is_refused
 
 
 def test_reboot_from_a_container_is_refused(tmp_path):
