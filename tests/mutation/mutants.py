@@ -45,27 +45,41 @@ class Mutant:
     source: str
     name: str
 
+    @classmethod
+    def at_line(
+        cls, file: Path, function: str, node: ast.FunctionDef, line: int, source: str
+    ) -> Mutant:
+        """Describe a changed module that differs from its file in one line of a function."""
+        statements = (child for child in ast.walk(node) if isinstance(child, ast.stmt))
+        spans = (range(child.lineno, child.end_lineno + 1) for child in statements)
+        statement = min((span for span in spans if line in span), key=len)
+        path = file.relative_to(ROOT / "blackstart")
+        text = " ".join(source.splitlines()[line - 1].split())
+        name = f"{path}::{function}+{line - node.lineno}: {text}"
+        return cls(file, function, line, statement, source, name)
+
+
+def rank(seed: int, value: object) -> bytes:
+    """Return a sort key that depends only on the seed and the value."""
+    return hashlib.sha256(f"{seed} {value}".encode()).digest()
+
 
 def draw(seed: int) -> Iterator[Mutant]:
     """Yield one mutant for each place that can be mutated, in an order that the seed decides.
 
     The order depends on a hash of each place, so editing one function does not change the others.
     """
-
-    def rank(value: object) -> bytes:
-        return hashlib.sha256(f"{seed} {value}".encode()).digest()
-
     places = defaultdict(list)
     for file in SOURCES:
         source = file.read_text()
-        for name, node in _functions(ast.parse(source)):
+        for name, node in functions(ast.parse(source)):
             function = _Function(file, name, node, source.splitlines(keepends=True))
             for position, operator, occurrence in function.mutations():
                 key = (str(file.relative_to(ROOT)), name, *position)
                 places[key].append((function, operator, occurrence))
-    for key in sorted(places, key=rank):
+    for key in sorted(places, key=lambda key: rank(seed, key)):
         _, (function, operator, occurrence) = min(
-            enumerate(places[key]), key=lambda it: rank((key, it[1][1], it[0]))
+            enumerate(places[key]), key=lambda it: rank(seed, (key, it[1][1], it[0]))
         )
         with suppress(SyntaxError):  # For example, "not" before an assignment expression.
             yield function.mutate(key[2], operator, occurrence)
@@ -110,22 +124,14 @@ class _Function:
         compile(text, str(self.file), "exec", dont_inherit=True)
         changed, line = text.splitlines(keepends=True)[1:], self.node.lineno + offset
         before, after = self.lines[: self.node.lineno - 1], self.lines[self.node.end_lineno :]
-        nodes = (it for it in ast.walk(self.node) if isinstance(it, ast.stmt))
-        spans = (range(it.lineno, it.end_lineno + 1) for it in nodes)
-        path = self.file.relative_to(ROOT / "blackstart")
-        return Mutant(
-            file=self.file,
-            function=self.name,
-            line=line,
-            statement=min((it for it in spans if line in it), key=len),
-            source="".join([*before, *changed, *after]),
-            name=f"{path}::{self.name}+{offset}: {' '.join(changed[offset].split())}",
-        )
+        source = "".join([*before, *changed, *after])
+        return Mutant.at_line(self.file, self.name, self.node, line, source)
 
 
-def _functions(parent: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.FunctionDef]]:
+def functions(parent: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.FunctionDef]]:
+    """Yield each function and method with its qualified name."""
     for node in ast.iter_child_nodes(parent):
         if isinstance(node, ast.ClassDef):
-            yield from _functions(node, f"{prefix}{node.name}.")
+            yield from functions(node, f"{prefix}{node.name}.")
         elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             yield f"{prefix}{node.name}", node

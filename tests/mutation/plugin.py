@@ -28,8 +28,10 @@ from types import CodeType, FunctionType
 import coverage
 import pytest
 
+from blackstart.observe.hoststate import remote
 from tests import preloaded
-from tests.mutation import mutants, scope
+from tests.coverage import agent_processes
+from tests.mutation import keys, mutants, scope
 from tests.mutation.mutants import SOURCES, Mutant
 from tests.suites import ROOT
 
@@ -52,6 +54,9 @@ def pytest_addoption(parser):
     parser.addoption("--sample", type=int, default=300, help="the number of mutants to run")
     parser.addoption(
         "--only", action="append", help="run the sampled mutants with this in the name"
+    )
+    parser.addoption(
+        "--keys", action="store_true", help="misspell the agent's keys; mypy may reject them too"
     )
 
 
@@ -77,12 +82,14 @@ def pytest_runtestloop(session):
     runner = Runner(session.items)
     total, killed = Counter(), Counter()
     drawn = equivalent = 0
-    for mutant in mutants.draw(option.seed):
+    for mutant in (keys if option.keys else mutants).draw(option.seed):
         if mutant.name in EQUIVALENT:
             equivalent += 1
             continue
         if not option.only or any(it in mutant.name for it in option.only):
             killer = runner.find_killer(mutant)
+            if killer is None and option.keys and keys.fails_type_check(mutant):
+                killer = "mypy"
             total[SOURCES[mutant.file]] += 1
             killed[SOURCES[mutant.file]] += killer is not None
             if killer is None:
@@ -94,7 +101,7 @@ def pytest_runtestloop(session):
             break
     for test in sorted(runner.failing):
         write(f"fails without a mutant: {test}")
-    for area in scope.AREAS:
+    for area in filter(total.get, scope.AREAS):
         write(f"{area}: {killed[area]} of {total[area]} killed")
     write(f"{killed.total()} of {total.total()} killed; {equivalent} equivalent mutants left out")
     if not total or 100 * killed.total() < REQUIRED_PERCENT * total.total():
@@ -138,9 +145,7 @@ class Runner:
                 elif record["test"] in self.items:
                     self._add(record["test"], record["seconds"], record["lines"])
         for file in SOURCES:
-            import_module(
-                ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
-            )
+            import_module(_module_name(file))
         gc.unfreeze()
         files = set(map(str, SOURCES))
         self.functions = [
@@ -241,6 +246,23 @@ class Runner:
         assert found, f"no function is named {mutant.function}"
         for function in found:
             function.__code__ = replacements[function.__code__]
+        _send_to_agent(mutant)
+
+
+def _module_name(file: Path) -> str:
+    return ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+
+
+def _send_to_agent(mutant: Mutant) -> None:
+    """Replace the mutated module in the source that a new agent process receives."""
+    agent_modules, name = remote.agent_modules, _module_name(mutant.file)
+
+    def mutated_modules(*package):
+        sources = agent_modules(*package)
+        return sources | {name: mutant.source} if name in sources else sources
+
+    remote.agent_modules = mutated_modules
+    remote._sources.cache_clear()
 
 
 def _codes(code: CodeType) -> Iterator[CodeType]:
@@ -289,23 +311,27 @@ def _trace(report, items):
     """Report the processor time of each test, and the lines in scope that it executes."""
     tracer = coverage.Coverage(data_file=None, config_file=False, include=list(map(str, SOURCES)))
     tracer.set_option("run:disable_warnings", ["no-data-collected"])
-    results = []
+    results, agent_log = [], CACHE / "agent.log"
+    agent_processes.trace_agent(agent_log)
     tracer.start()
     for number, (item, following) in enumerate(zip_longest(items, items[1:])):
         tracer.switch_context(str(number))
         began = _processor_s()
         failed = _failure(item, following)
         seconds = _processor_s() - began
-        results.append(
-            {"test": item.nodeid, "failed": failed, "seconds": seconds, "lines": defaultdict(list)}
-        )
+        lines = defaultdict(list)
+        for file, numbers in agent_processes.take_lines(agent_log).items():
+            if file in SOURCES:
+                lines[str(file.relative_to(ROOT))] += numbers
+        results.append({"test": item.nodeid, "failed": failed, "seconds": seconds, "lines": lines})
     tracer.stop()
     data = tracer.get_data()
     for file in data.measured_files():
         name = str(Path(file).relative_to(ROOT))
         for line, contexts in data.contexts_by_lineno(file).items():
             for context in filter(None, contexts):
-                results[int(context)]["lines"][name].append(line)
+                if line not in (lines := results[int(context)]["lines"][name]):
+                    lines.append(line)
     for result in results:
         report(result)
 

@@ -32,7 +32,9 @@ AREAS = {
         *_modules("drills/safety", "journal", "deadman", "open_faults"),
         *_modules("model/faults", "undo", "deadman"),
         *_modules("drills", "faults/planned_undo", "engine/rollback", "engine/recover"),
+        "drills/faults/restore/*.py",
     ),
+    "agent": ("observe/hoststate/agent/*.py",),
 }
 """Glob patterns below ``blackstart/``."""
 
