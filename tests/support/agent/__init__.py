@@ -1,0 +1,1 @@
+"""Hosts and requests for the tests of the agent."""
