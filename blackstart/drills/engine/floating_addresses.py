@@ -44,7 +44,7 @@ class FloatingAddressRequest:
         if self._refusal:
             return ProbeResult(False, self._refusal)
         answer = parse_answer(
-            ask(self.question.model_dump(), DirectSocketTransport(), self.timeout_s)
+            ask(self.question.as_question(), DirectSocketTransport(), self.timeout_s)
         )
         if answer.refused:
             self._refusal = f"it refused the request: {describe_answer(answer)}"

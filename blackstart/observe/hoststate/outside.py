@@ -141,7 +141,7 @@ class ExternalHostConnector:
                         skipped="requests to the host's other ports timed out"
                     )
                 else:
-                    answer = parse_answer(ask(question.model_dump(), self.transport, timeout_s))
+                    answer = parse_answer(ask(question.as_question(), self.transport, timeout_s))
                     self.refusals += answer.refused
                     refused += [question.id] * answer.refused
                     timeouts.extend([question] * (answer.error == TIMED_OUT))

@@ -17,6 +17,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
+from blackstart.observe.hoststate.agent.messages import AgentRequest, ClientsRequest
 from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
 from blackstart.observe.hoststate.clients.paths import routed_networks
 from blackstart.observe.hoststate.clients.servers import side_addresses
@@ -218,7 +219,8 @@ class HostStateReader:
         deep = [it for it in SUBJECTS if it.name in self.parts and not it.sections]
         if not deep:
             return state
-        request = self._request(state, baseline, earlier, held) | node.request
+        request = self._request(state, baseline, earlier, held)
+        request = {**request, **node.request}
         if "clients" in self.parts:
             request["clients"] = self._request_for_clients(state, baseline, earlier)
         report = self._agent.run(self.runner, self.host, request) if self.has_python else NO_PYTHON
@@ -297,7 +299,7 @@ class HostStateReader:
         baseline: HostState | None,
         earlier: HostState | None,
         held: Mapping[str, ServiceProbeExchange],
-    ) -> dict[str, Any]:
+    ) -> AgentRequest:
         units = state.units.value.units if state.units.value else {}
         sockets = [it.listens for it in units.values() if it.is_up and it.listens]
         asked = _questions_to_repeat(baseline)
@@ -310,7 +312,9 @@ class HostStateReader:
                 volumes.setdefault(directory.owner, []).append(directory.source)
         containers = (state.containers.value or {}).items()
         return {
-            **self.options.model_dump(include={"requests", "exclude_ports", "exclude_paths"}),
+            "requests": self.options.requests,
+            "exclude_ports": self.options.exclude_ports,
+            "exclude_paths": self.options.exclude_paths,
             "timeout_s": self._request_s,
             "containers": {it.name: key for key, it in containers if it.status == "running"},
             "addresses": [it.partition("/")[0] for it in state.addresses.value or ()],
@@ -321,7 +325,7 @@ class HostStateReader:
                 it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
             ],
             "triggered": state.units.value.triggered if state.units.value else {},
-            "questions": None if asked is None else {own.id: own.model_dump() for own in asked},
+            "questions": None if asked is None else {own.id: own.as_question() for own in asked},
             "hold": [*held, *self._locked],
             "refused": [key for key, it in held.items() if it.answer.refused],
             "answered": _answered(earlier),
@@ -336,7 +340,7 @@ class HostStateReader:
 
     def _request_for_clients(
         self, state: HostState, baseline: HostState | None, earlier: HostState | None
-    ) -> dict[str, Any]:
+    ) -> ClientsRequest:
         clients = baseline.clients.value if baseline else None
         return {
             "earlier": clients.model_dump(exclude={"bindings", "links"}) if clients else None,

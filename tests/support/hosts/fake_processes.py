@@ -12,6 +12,7 @@ from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.agent.processes import HostProcess, ListeningSocket
 from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.subjects.answers import ANSWERS
+from tests.support.agent.fake_host import agent_request
 from tests.support.states.host_states import state
 
 HOST = "192.0.2.10"
@@ -79,12 +80,10 @@ def read_host(*programs, baseline=None, **options):
         for pid, program in by_pid.items()
         if program.network is not None and not (program.is_rootless or program.in_pod)
     }
-    request = {"timeout_s": 1, "requests": True, "indirect": False, "questions": None}
-    request |= {"addresses": [HOST, BRIDGE["Gateway"]], "uplinks": [HOST], "containers": {}}
-    request |= {key: [] for key in ("exclude_ports", "activated", "answered", "refused", "hold")}
+    request = agent_request(addresses=[HOST, BRIDGE["Gateway"]], uplinks=[HOST], indirect=False)
     if baseline:
         exchanges = baseline.answers.value.items()
-        request["questions"] = {key: old.question.model_dump() for key, old in exchanges}
+        request["questions"] = {key: old.question.as_question() for key, old in exchanges}
 
     def run_jobs(jobs, _):
         return {key: job() for key, job in jobs.items()}

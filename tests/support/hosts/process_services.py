@@ -4,6 +4,7 @@ from types import SimpleNamespace
 
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
+from tests.support.agent.fake_host import agent_request
 
 
 def services_of(excluded=(), **pids):
@@ -14,5 +15,5 @@ def services_of(excluded=(), **pids):
         containers={},
         container_of=lambda _: {},
         disks=FilesystemDeviceIndex({}, []),
-        request={"addresses": [], "exclude_paths": excluded, "paths": {}},
+        request=agent_request(exclude_paths=excluded, watch_writes=False),
     )

@@ -60,7 +60,7 @@ def read_behaviour(services: RunningServices, requests: tuple[float, float]) -> 
     report = run_jobs(job, timeout_s)["all"]
     rates: dict[str, Json] = {}
     candidates = filter(may_write_steadily, report.get("services", {}).values())
-    if services.request.get("watch_writes") and any(candidates):
+    if services.request["watch_writes"] and any(candidates):
         rates = watch_writes(report["services"], partial(_write_counters_of, services))
         report = run_jobs(job, timeout_s)["all"]  # the ages in the first one are outdated
     if "failed" in report:
@@ -192,7 +192,7 @@ def _paths_of_lost_groups(
     services: RunningServices, owner: str, service: Json, holders: Sequence[ProcessFileDescriptors]
 ) -> Iterator[tuple[str, str]]:
     """Yield each group that the service had in the baseline, with a path that needs it."""
-    earlier = services.request.get("groups", {}).get(owner, {})
+    earlier = services.request["groups"].get(owner, {})
     accounts = [
         own for program in service["processes"].values() for own in program["accounts"].values()
     ]

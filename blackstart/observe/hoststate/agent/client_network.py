@@ -19,6 +19,7 @@ from contextlib import suppress
 from blackstart.linux.networks import is_loopback
 from blackstart.observe.hoststate.agent.behaviour_sockets import netlink_attributes
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json, enter_network
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 
 QUERIES_PER_SECOND = 5
@@ -138,7 +139,7 @@ class NetworkNamespace:
         if refusals >= MAX_REFUSALS or not limits.acquire([resolver, *upstreams]):
             return NOT_SENT
         enter_network(self.pid)
-        question = {"protocol": "dns", "address": server, "port": 53, "name": name, "path": kind}
+        question = Question(protocol="dns", address=server, port=53, name=name, path=kind)
         timeout_s = self.query_timeout_s / 3 if name == LOCAL_NAME else self.query_timeout_s
         sent_at = time.monotonic()
         reply = ask(question | {"wants_addresses": True}, DirectSocketTransport(), timeout_s)
@@ -200,7 +201,7 @@ class NetworkNamespace:
     def connects(self, address: str, port: int) -> bool:
         """Return whether a TCP connection can be opened."""
         enter_network(self.pid)
-        question = {"protocol": "connect", "address": address, "port": port}
+        question = Question(protocol="connect", address=address, port=port)
         return "error" not in ask(question, DirectSocketTransport(), self.limits.timeout_s)
 
 

@@ -13,6 +13,7 @@ from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.web import MOST_BYTES, USER_AGENT
 
 
@@ -149,7 +150,7 @@ class _ErrorReply(Exception):
 def converse(
     connect: Callable[[], socket.socket],
     start_tls: Callable[[socket.socket], socket.socket],
-    question: Json,
+    question: Question,
 ) -> Json:
     """Follow the dialogue of a question's protocol. Raises ``OSError`` and ``ValueError``."""
     dialogue = DIALOGUES[question["protocol"]]

@@ -13,7 +13,8 @@ from itertools import zip_longest
 from blackstart.linux.dns_zones import ZoneRecord, is_stock_name
 from blackstart.observe.hoststate.agent.dns_bind import MAAS
 from blackstart.observe.hoststate.agent.dns_config import DnsServerConfig, DnsZone
-from blackstart.observe.hoststate.agent.jobs import Json, read_text
+from blackstart.observe.hoststate.agent.jobs import read_text
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.web_servers import is_host_name
 
 MAX_RECORDS, MAX_ZONES, MAX_FORWARDED_ZONES = 48, 32, 4
@@ -27,7 +28,7 @@ _DDNS_MARKER = re.compile(r"[\da-f]{34}")
 """Matches the TXT record with which ISC dhcpd marks the name of a lease, if not with DHCID."""
 
 
-def dns_questions(program: str, config: DnsServerConfig) -> list[Json]:
+def dns_questions(program: str, config: DnsServerConfig) -> list[Question]:
     """Return the queries for a DNS server. The same configuration gives the same queries."""
     named = [zone for zone in config.zones if _is_site_name(zone.name)]
     named.sort(key=lambda zone: (zone.is_restricted, zone.name.endswith(".arpa")))
@@ -64,8 +65,8 @@ def maas_records(config: DnsServerConfig) -> list[ZoneRecord]:
     return [*dict.fromkeys(records)][:MAX_MAAS_RECORDS]
 
 
-def _question(name: str, kind: str, zone: DnsZone | None = None) -> Json:
-    question: Json = {"protocol": "dns", "name": name, "path": kind}
+def _question(name: str, kind: str, zone: DnsZone | None = None) -> Question:
+    question: Question = {"protocol": "dns", "name": name, "path": kind}
     if zone and zone.is_restricted:
         question |= {"lan": True, "guarded": True}
     if zone and zone.is_dynamic and kind != "SOA":
@@ -77,7 +78,7 @@ def _is_site_name(name: str) -> bool:
     return is_host_name(name.replace("_", "x")) and not is_stock_name(name)
 
 
-def _sample_records(local: Sequence[ZoneRecord], zones: Sequence[DnsZone]) -> list[Json]:
+def _sample_records(local: Sequence[ZoneRecord], zones: Sequence[DnsZone]) -> list[Question]:
     """Return a query for each lasting record, taking from each zone in turn, and PTR last."""
     pool = {record.value for zone in zones for record in zone.records if _names_address(record)}
     groups = []
@@ -123,7 +124,7 @@ def _without_leases(records: Sequence[ZoneRecord], pool: set[str]) -> list[ZoneR
     ]
 
 
-def _lease_questions(files: Sequence[str]) -> Iterator[Json]:
+def _lease_questions(files: Sequence[str]) -> Iterator[Question]:
     """Yield a query for the names of dnsmasq's DHCP clients whose leases last longest."""
     for file in files:
         rows = re.findall(r"(?m)^(\d+) \S+ [\d.]+ ([\w-]+) ", read_text(file, 1 << 16))

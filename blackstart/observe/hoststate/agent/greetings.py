@@ -13,7 +13,8 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from blackstart.observe.hoststate.agent.jobs import Json, read_text
+from blackstart.observe.hoststate.agent.jobs import read_text
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 _SERVICES = {"smtp": "25", "submission": "587"} | dict.fromkeys(
@@ -52,7 +53,7 @@ class ServerConfigPatterns(NamedTuple):
     default_port: str = ""
     tls: str = ""
     unsafe: str = ""
-    refine: Callable[[HostProcess, str, str], Json | None] | None = None
+    refine: Callable[[HostProcess, str, str], Question | None] | None = None
 
 
 def read_configuration(*patterns: str, limit: int = 1 << 18) -> str:
@@ -66,7 +67,7 @@ def _last_setting(name: str, text: str) -> str:
     return "".join(re.findall(rf"(?m)\b{name}[ \t]*=[ \t]*([^\s}}]*)", text)[-1:])
 
 
-def _postfix_listener(process: HostProcess, _text: str, port: str) -> Json | None:
+def _postfix_listener(process: HostProcess, _text: str, port: str) -> Question | None:
     if "postfix" not in process.arguments[0]:
         return None
     directory = process.option("-c") or process.environment.get("MAIL_CONFIG", "/etc/postfix")
@@ -83,7 +84,7 @@ def _postfix_listener(process: HostProcess, _text: str, port: str) -> Json | Non
     return {"tls": kinds.pop()} if len(kinds) == 1 else None
 
 
-def _dovecot_listener(_process: HostProcess, text: str, port: str) -> Json | None:
+def _dovecot_listener(_process: HostProcess, text: str, port: str) -> Question | None:
     listeners = dict(_DOVECOT_LISTENERS)
     for block in re.split(r"(?m)^\s*service\s+(?=[\w-]+\s*\{)", text)[1:]:
         service = block.partition("{")[0].strip()
@@ -101,11 +102,11 @@ def _dovecot_listener(_process: HostProcess, text: str, port: str) -> Json | Non
     return None
 
 
-def _rsync_listener(process: HostProcess, _text: str, _port: str) -> Json | None:
+def _rsync_listener(process: HostProcess, _text: str, _port: str) -> Question | None:
     return {} if "--daemon" in process.arguments else None
 
 
-def _tinyproxy_listener(_process: HostProcess, text: str, _port: str) -> Json:
+def _tinyproxy_listener(_process: HostProcess, text: str, _port: str) -> Question:
     names = re.findall(r'(?mi)^\s*StatHost\s+"?([\w.-]+)', text)
     return {"name": names[-1] if names else "tinyproxy.stats"}
 
@@ -170,7 +171,7 @@ DAEMONS = {
     "tinyproxy": ServerConfigPatterns(
         "proxy", ("/etc/tinyproxy/tinyproxy.conf",), refine=_tinyproxy_listener
     ),
-    "privoxy": ServerConfigPatterns("proxy", refine=lambda *_: {"name": "config.privoxy.org"}),
+    "privoxy": ServerConfigPatterns("proxy", refine=lambda *_: Question(name="config.privoxy.org")),
     "microsocks": ServerConfigPatterns("socks"),
     "unbound": ServerConfigPatterns(
         "tls",
@@ -184,7 +185,7 @@ DAEMONS = {
 """The daemons, by the name of their process."""
 
 
-def greeting_questions(process: HostProcess, port: str) -> list[Json]:
+def greeting_questions(process: HostProcess, port: str) -> list[Question]:
     """Return the greeting for a TCP port, or none if no safe one is known."""
     daemon = next((DAEMONS[name] for name in DAEMONS if re.fullmatch(name, process.name)), None)
     if daemon is None:
@@ -199,7 +200,7 @@ def greeting_questions(process: HostProcess, port: str) -> list[Json]:
     if search(daemon.unsafe) or ((daemon.ports or daemon.default_port) and port not in ports):
         return []
     fields = daemon.refine(process, text, port) if daemon.refine else {}
-    question = {"protocol": daemon.protocol, "tls": bool(search(daemon.tls))}
+    question: Question = {"protocol": daemon.protocol, "tls": bool(search(daemon.tls))}
     return [] if fields is None else [question | fields]
 
 

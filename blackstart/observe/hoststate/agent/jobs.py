@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import Any
 
 Json = dict[str, Any]
-Job = Callable[[], Json]
+Job = Callable[[], Mapping[str, Any]]
 AT_ONCE = 12
 STALL_S, LONGEST_STALL_S = 0.03, 0.5
 TIMED_OUT = "timed out"
@@ -59,7 +59,7 @@ def run_jobs(jobs: Mapping[str, Job], timeout_s: float) -> dict[str, Json]:
     return results
 
 
-def start_job(job: Job, timeout_s: float) -> Job:
+def start_job(job: Job, timeout_s: float) -> Callable[[], Json]:
     """Start a job in the background, and return a function that waits for its result."""
     worker = _JobWorkerProcess({"": job})
     worker.assign("", timeout_s)

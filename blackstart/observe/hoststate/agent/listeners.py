@@ -13,7 +13,8 @@ from collections.abc import Iterator, Sequence
 from blackstart.observe.hoststate.agent.dns_config import DnsServerConfig
 from blackstart.observe.hoststate.agent.dns_questions import dns_questions
 from blackstart.observe.hoststate.agent.greetings import greeting_questions, read_configuration
-from blackstart.observe.hoststate.agent.jobs import Json, read_text
+from blackstart.observe.hoststate.agent.jobs import read_text
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.web_servers import (
     WebServerConfig,
@@ -102,7 +103,7 @@ def questions_for(  # noqa: PLR0913
     routes: Sequence[Route],
     server: WebServerConfig | None,
     dns: DnsServerConfig | None = None,
-) -> list[Json]:
+) -> list[Question]:
     """Return the requests for a listener such as ``80/tcp``; none if it is not identified.
 
     ``tcp_ports`` is the number of ports that the process listens on, and ``routes`` are the Traefik
@@ -185,7 +186,7 @@ def _script_serves_http(process: HostProcess) -> bool:
     )
 
 
-def _http_questions(server: WebServerConfig, port: int) -> Iterator[Json]:
+def _http_questions(server: WebServerConfig, port: int) -> Iterator[Question]:
     sites = [it for it in server.sites if it.port == port]
     if port in server.other_ports:
         return
@@ -198,14 +199,20 @@ def _http_questions(server: WebServerConfig, port: int) -> Iterator[Json]:
             for path, upstreams in site.paths.items():
                 if (name, path) not in seen and len(seen) < MOST_NAMES:
                     seen.add((name, path))
-                    question = {"name": name, "path": path, "tls": tls, "upstreams": upstreams}
-                    roots = [] if upstreams else site.roots
-                    access = {"guarded": site.guarded, "rate_limited": site.rate_limited}
-                    access["lan"] = site.lan_only
-                    yield {"protocol": "http", "roots": roots, **access, **question}
+                    yield {
+                        "protocol": "http",
+                        "roots": [] if upstreams else site.roots,
+                        "guarded": site.guarded,
+                        "rate_limited": site.rate_limited,
+                        "lan": site.lan_only,
+                        "name": name,
+                        "path": path,
+                        "tls": tls,
+                        "upstreams": upstreams,
+                    }
 
 
-def _mqtt_questions(process: HostProcess, port: int) -> Iterator[Json]:
+def _mqtt_questions(process: HostProcess, port: int) -> Iterator[Question]:
     text = read_configuration(process.option("-c", "--config-file"))
     text += read_configuration(*(f"{it}/*.conf" for it in re.findall(r"include_dir +(\S+)", text)))
     blocks = re.split(r"(?m)^\s*listener +", text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
+from blackstart.linux.dns_zones import ZoneRecord
 from blackstart.observe.hoststate.agent.accounts import read_admins
 from blackstart.observe.hoststate.agent.behaviour import read_behaviour
 from blackstart.observe.hoststate.agent.boot_jobs import read_boot_jobs
@@ -13,6 +14,7 @@ from blackstart.observe.hoststate.agent.daemons import read_daemons, read_progra
 from blackstart.observe.hoststate.agent.data import read_databases, read_directories
 from blackstart.observe.hoststate.agent.deferred import read_deferred_jobs
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
+from blackstart.observe.hoststate.agent.messages import AgentRequest
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
 from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import RunningServices
@@ -23,7 +25,7 @@ from blackstart.observe.hoststate.agent.unsaved import read_unsaved_changes
 from blackstart.observe.hoststate.agent.volumes import read_lost_volumes
 
 
-def read(request: Json) -> Json:
+def read(request: AgentRequest) -> Json:
     """Return the parts of the host's state that the shell script does not read.
 
     A topic whose reader raises is left out, and its error is listed in ``errors``.
@@ -57,7 +59,7 @@ def read(request: Json) -> Json:
     add("sockets", read_sockets)
     add("admins", lambda _: read_admins())
     add("behaviour", lambda _: read_behaviour(services, requests))
-    if not request.get("omit_unsaved"):
+    if not request["omit_unsaved"]:
         add("unsaved", lambda _: read_unsaved_changes(services, report.get("behaviour", {})))
     add("clients", lambda _: wait_for_clients())
     return report | {"errors": errors, "gaps": services.gaps, "failures": services.failures}
@@ -84,7 +86,7 @@ def _read_containers(services: RunningServices) -> Json:
     }
 
 
-def _read_maas_records(services: RunningServices) -> list[list[str]]:
+def _read_maas_records(services: RunningServices) -> list[ZoneRecord]:
     configurations = services.configured.values()
     return [record for own in configurations for record in own.get("maas_records", ())]
 

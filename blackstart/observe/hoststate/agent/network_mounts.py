@@ -16,7 +16,7 @@ def read_network_mounts(services: RunningServices) -> Json:
     """Return the ``error`` and the ``hidden_files`` of each network mount, by mount point."""
     mounts = mounts_of("self")
     automounts = [mount.path for mount in mounts if mount.type == "autofs"]
-    since = services.request.get("baseline_at", 0)
+    since = services.request["baseline_at"]
     excluded = services.request["exclude_paths"]
     probes: dict[str, Job] = {}
     counts: dict[str, Job] = {}

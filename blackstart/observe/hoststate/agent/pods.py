@@ -8,28 +8,19 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
-from typing import TypedDict
 
 from blackstart.observe.hoststate.agent.containers import ContainerRecord
-from blackstart.observe.hoststate.agent.jobs import Json
+from blackstart.observe.hoststate.agent.messages import (
+    EntryPoint,
+    PodContainer,
+    Question,
+    ServiceConfiguration,
+)
 from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts_of
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 MOST_PER_ENTRY_POINT = 3
 _COMPONENTS = re.compile(r"k3s.*|k0s|rke2|kube(let|lite|-\w.*)|cri-dockerd|k8s-dqlite|kine")
-
-
-class PodContainer(TypedDict):
-    """The keys of a ``ContainerRecord`` that the API server provides."""
-
-    engine: str
-    id: str
-    name: str
-    image: str
-    addresses: dict[str, str]
-    volumes: dict[str, str]
-    disposable: Sequence[str]
-    logs: str
 
 
 def is_pod(container: ContainerRecord) -> bool:
@@ -89,10 +80,12 @@ def _source_of(path: str, pid: int) -> str:
     return ""
 
 
-def entry_questions(entry: Json, configured: Mapping[str, Json]) -> list[Json]:
+def entry_questions(
+    entry: EntryPoint, configured: Mapping[str, ServiceConfiguration]
+) -> list[Question]:
     """Return an entry point's requests. Those for the identified process behind it come first."""
     listeners = configured.get(entry["owner"], {}).get("questions", {})
-    own = listeners.get(f"{entry['owner']} {entry['target']}") or listeners.get(entry["target"], ())
+    own = listeners.get(f"{entry['owner']} {entry['target']}") or listeners.get(entry["target"], [])
     usable = [
         question
         | {"upstreams": [*question.get("upstreams", ()), *entry["upstreams"]], "lan": False}

@@ -15,6 +15,7 @@ from typing import Protocol
 
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES, converse
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.agent.web import get
 
 Connect = Callable[[], socket.socket]
@@ -58,7 +59,7 @@ class DirectSocketTransport:
             return udp.recv(4096)
 
 
-def ask(question: Json, transport: PortTransportProtocol, timeout_s: float) -> Json:
+def ask(question: Question, transport: PortTransportProtocol, timeout_s: float) -> Json:
     """Send a question to its ``address`` and ``port``. A failure is an answer with an ``error``."""
     seen: Json = {}
 
@@ -94,7 +95,7 @@ def ask(question: Json, transport: PortTransportProtocol, timeout_s: float) -> J
     return {**answer, **seen}
 
 
-def _resolve(question: Json, transport: PortTransportProtocol, timeout_s: float) -> Json:
+def _resolve(question: Question, transport: PortTransportProtocol, timeout_s: float) -> Json:
     labels = [it.encode() for it in question["name"].split(".") if it]
     kind = DNS_TYPES[question["path"]]
     query = os.urandom(2) + struct.pack("!5H", 0x0100, 1, 0, 0, 0)
@@ -119,7 +120,7 @@ def _resolve(question: Json, transport: PortTransportProtocol, timeout_s: float)
     return answer
 
 
-def _mqtt(connect: Connect, _question: Json) -> Json:
+def _mqtt(connect: Connect, _question: Question) -> Json:
     """Connect with a random id, a clean session and no will, which evicts and leaves nothing."""
     client = b"blackstart" + os.urandom(6).hex().encode()
     body = b"\0\4MQTT\4\2\0\x0a" + struct.pack("!H", len(client)) + client
@@ -133,7 +134,7 @@ def _mqtt(connect: Connect, _question: Json) -> Json:
     return {"result": _MQTT_CODES[code], "refused": code in (4, 5)}
 
 
-def _smb(connect: Connect, _question: Json) -> Json:
+def _smb(connect: Connect, _question: Question) -> Json:
     """Negotiate a dialect of SMB 2 or 3. No login follows."""
     header = b"\xfeSMB" + struct.pack("<HHIHH", 64, 0, 0, 0, 1) + bytes(48)
     dialects = struct.pack("<4H", 0x202, 0x210, 0x300, 0x302)
@@ -145,7 +146,7 @@ def _smb(connect: Connect, _question: Json) -> Json:
     return {"result": "accepted"} if start[4] == 0xFE else {"result": "denied", "refused": True}
 
 
-def _nfs(connect: Connect, _question: Json) -> Json:
+def _nfs(connect: Connect, _question: Question) -> Json:
     """Call the procedure NULL of NFS (RFC 5531). Any RPC reply shows that the server runs."""
     call = struct.pack("!10I", 1, 0, 2, 100003, 4, 0, 0, 0, 0, 0)
     with closing(connect()) as connection:
@@ -154,7 +155,7 @@ def _nfs(connect: Connect, _question: Json) -> Json:
     return {"result": "accepted"}
 
 
-def _connect(connect: Connect, _question: Json) -> Json:
+def _connect(connect: Connect, _question: Question) -> Json:
     """Only connect, which shows that the way to an identified server is open."""
     connect().close()
     return {"result": "accepted"}
@@ -171,7 +172,7 @@ def receive(connection: socket.socket, count: int) -> bytes:
     return data
 
 
-_OVER_TCP: dict[str, Callable[[Connect, Json], Json]] = {
+_OVER_TCP: dict[str, Callable[[Connect, Question], Json]] = {
     "connect": _connect,
     "http": get,
     "mqtt": _mqtt,

@@ -10,6 +10,7 @@ from functools import partial
 from blackstart.observe.hoststate.agent.actions import ACTION
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
+from blackstart.observe.hoststate.agent.messages import AgentRequest, Question
 from blackstart.observe.hoststate.agent.pods import entry_questions
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
@@ -42,12 +43,13 @@ def read_answers(services: RunningServices) -> Json:
     }
     activated |= {*services.request["activated"], "sablier"}
     exchanges: Json = {}
-    planned: dict[str, list[Json]] = {}
+    planned: dict[str, list[Question]] = {}
     found = [*_questions(services), *_questions_for_entry_points(services)]
     reasons = {it["id"]: _reason_to_skip(services, at, it, activated) for at, it in found}
     _skip_proxies([it for _, it in found], reasons, _container_names(services))
     for endpoint, question in found:
-        exchanges[question["id"]] = exchange = {"question": question}
+        exchange: Json = {"question": question}
+        exchanges[question["id"]] = exchange
         if reason := reasons[question["id"]]:
             exchange["answer"] = {"skipped": reason}
         elif endpoint.network:
@@ -74,9 +76,9 @@ def _server_of(services: RunningServices, endpoint: ServiceEndpoint) -> str:
     return endpoint.owner
 
 
-def _questions(services: RunningServices) -> Iterator[tuple[ServiceEndpoint, Json]]:
+def _questions(services: RunningServices) -> Iterator[tuple[ServiceEndpoint, Question]]:
     """Yield the questions of each identified listener."""
-    earlier, sides = services.request["questions"], services.request.get("side_addresses", ())
+    earlier, sides = services.request["questions"], services.request["side_addresses"]
     for endpoint in services.endpoints:
         of_owner = services.configured[endpoint.owner].get("questions", {})
         questions = of_owner.get(endpoint.key, [])
@@ -104,7 +106,7 @@ def _questions(services: RunningServices) -> Iterator[tuple[ServiceEndpoint, Jso
 
 def _questions_for_entry_points(
     services: RunningServices,
-) -> Iterator[tuple[ServiceEndpoint, Json]]:
+) -> Iterator[tuple[ServiceEndpoint, Question]]:
     """Yield the questions for the ways into a Kubernetes cluster, and list those that have none."""
     services.gaps.update(services.request.get("unrequested_routes", {}))
     for entry in services.request.get("entry_points", ()):
@@ -117,12 +119,14 @@ def _questions_for_entry_points(
             services.gaps[f"{owner}: {name}"] = "no harmless request is known"
 
 
-def _with_current_upstreams(question: Json, current: Sequence[Json]) -> Json:
+def _with_current_upstreams(question: Question, current: Sequence[Question]) -> Question:
     """Fill in the upstreams that a baseline's question lacks, or has only as variables."""
     upstreams = question.get("upstreams", ())
     if not upstreams or any("$" in upstream for upstream in upstreams):
         for other in current:
-            if all(other.get(field) == question.get(field) for field in ("name", "path")):
+            if other.get("name") == question.get("name") and other.get("path") == question.get(
+                "path"
+            ):
                 return question | {"upstreams": other.get("upstreams", [])}
     return question
 
@@ -157,7 +161,7 @@ def _lan_address(endpoint: ServiceEndpoint, uplinks: Sequence[str]) -> str:
     return next((it for it in usable if it != endpoint.address), "")
 
 
-def _copies_for_lan(questions: Sequence[Json]) -> list[Json]:
+def _copies_for_lan(questions: Sequence[Question]) -> list[Question]:
     """Return the questions to repeat at the LAN address, since access lists admit the loopback."""
     usable = [
         it | {"lan": True}
@@ -169,8 +173,8 @@ def _copies_for_lan(questions: Sequence[Json]) -> list[Json]:
 
 
 def _copies_for_side_networks(
-    questions: Sequence[Json], endpoint: ServiceEndpoint, addresses: Sequence[str]
-) -> list[Json]:
+    questions: Sequence[Question], endpoint: ServiceEndpoint, addresses: Sequence[str]
+) -> list[Question]:
     """Return one question for each further network, which a server may refuse after a late link."""
     protocols = ("dns",) if endpoint.owner.startswith("container ") else ("http", "dns", "smb")
     return [
@@ -183,7 +187,7 @@ def _copies_for_side_networks(
 
 
 def _reason_to_skip(  # noqa: PLR0911
-    services: RunningServices, endpoint: ServiceEndpoint, question: Json, activated: set[str]
+    services: RunningServices, endpoint: ServiceEndpoint, question: Question, activated: set[str]
 ) -> str:
     excluded = _excluded_targets(services)
     own = {f":{endpoint.port}", f":{endpoint.inner.partition('/')[0]}"}
@@ -208,7 +212,7 @@ def _reason_to_skip(  # noqa: PLR0911
 
 
 def _skip_proxies(
-    questions: Sequence[Json], reasons: dict[str, str], names: dict[str, set[str]]
+    questions: Sequence[Question], reasons: dict[str, str], names: dict[str, set[str]]
 ) -> None:
     """Give each request that a proxy passes to a skipped one the reason of that one."""
     for _ in range(MOST_PROXIES if any(reasons.values()) else 0):
@@ -227,7 +231,7 @@ def _skip_proxies(
             reasons[question["id"]] = next(filter(None, inherited), "")
 
 
-def send_in_turn(questions: Sequence[Json], request: Json) -> Json:
+def send_in_turn(questions: Sequence[Question], request: AgentRequest) -> Json:
     """Send one service's requests, except those that it has refused before.
 
     Once it has refused ``MOST_REFUSALS``, it gets only the requests that it has answered before. If
@@ -243,7 +247,7 @@ def send_in_turn(questions: Sequence[Json], request: Json) -> Json:
     return answers | _send(unsent, request)
 
 
-def _send(questions: Sequence[Json], request: Json) -> Json:
+def _send(questions: Sequence[Question], request: AgentRequest) -> Json:
     answers: Json = {}
     answered = {*request["answered"]}
     refusals = Counter(it["id"] in answered for it in questions if it["id"] in request["refused"])
@@ -280,7 +284,7 @@ def _is_rejected(answer: Json | None) -> bool:
     return bool(answer.get("refused") or answer.get("skipped") or answer.get("final", 0) >= 400)
 
 
-def _address(question: Json, endpoint: ServiceEndpoint, lan: str = "") -> Json:
+def _address(question: Question, endpoint: ServiceEndpoint, lan: str = "") -> Question:
     """Add to a question its id, and where its listener is now."""
     words = (endpoint.key, question["protocol"], question.get("name"), question.get("path"))
     is_lan, side = question.get("lan", False), question.get("side_address")

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import ip_address, ip_network
+from typing import cast
 
 from blackstart.observe.hoststate.agent.containers import ContainerRecord, engine_jobs
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, read_disks
@@ -16,6 +17,7 @@ from blackstart.observe.hoststate.agent.dns_questions import MAX_FORWARDERS, maa
 from blackstart.observe.hoststate.agent.dns_servers import read_dns_server
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, run_jobs
 from blackstart.observe.hoststate.agent.listeners import questions_for, read_web_server
+from blackstart.observe.hoststate.agent.messages import AgentRequest, Question, ServiceConfiguration
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.pods import is_pod, pod_containers
 from blackstart.observe.hoststate.agent.pools import read_pools
@@ -74,7 +76,7 @@ class RunningServices:
         failures: The error of each read that failed, and may succeed the next time.
     """
 
-    def __init__(self, request: Json) -> None:
+    def __init__(self, request: AgentRequest) -> None:
         self.request, self.timeout_s = request, request["timeout_s"]
         self._processes = list_processes()
         engines = run_jobs(engine_jobs(self._processes, request["containers"]), 4 * self.timeout_s)
@@ -96,11 +98,13 @@ class RunningServices:
             self._record_other_containers()
         _name_random_ports(self.endpoints)
         jobs = {it.owner: partial(self._configure, it.owner) for it in self.endpoints}
-        self.configured = run_jobs(jobs, 4 * self.timeout_s)
-        for owner, found in self.configured.items():
-            if "failed" in found:
-                self.failures[f"the configuration of {owner}"] = found["failed"]
-            self.gaps |= {f"{owner}: {item}": why for item, why in found.pop("gaps", {}).items()}
+        results = run_jobs(jobs, 4 * self.timeout_s)
+        self.configured = cast("dict[str, ServiceConfiguration]", results)
+        for owner, configuration in self.configured.items():
+            if "failed" in configuration:
+                self.failures[f"the configuration of {owner}"] = configuration["failed"]
+            gaps = configuration.pop("gaps", {})
+            self.gaps |= {f"{owner}: {item}": reason for item, reason in gaps.items()}
         if os.geteuid():
             self.gaps["the answers and data of other users' services"] = (
                 "reading them requires root"
@@ -194,7 +198,7 @@ class RunningServices:
                 endpoint.addresses, endpoint.network = [address], str(network)
         return endpoint
 
-    def _configure(self, owner: str) -> Json:
+    def _configure(self, owner: str) -> ServiceConfiguration:
         """Read the configuration of one service, in a child process."""
         own = [it for it in self.endpoints if it.owner == owner]
         processes = list({it.process.pid: it.process for it in own}.values())
@@ -207,12 +211,12 @@ class RunningServices:
         mounts = mounts_of(processes[0].pid)
         os.chdir(f"/proc/{processes[0].pid}/cwd")
         enter_root(processes[0].pid)
-        found: Json = {"questions": {}, "shares": {}, "roots": []}
+        config: ServiceConfiguration = {"questions": {}, "shares": {}, "roots": []}
         servers = {it.pid: read_web_server(it) for it in processes}
         dns_servers = {process.pid: read_dns_server(process) for process in processes}
         for endpoint in own:
             ports = sum(it.process is endpoint.process and "tcp" in it.inner for it in own)
-            found["questions"][endpoint.key] = questions_for(
+            config["questions"][endpoint.key] = questions_for(
                 endpoint.process,
                 endpoint.inner,
                 image=image,
@@ -223,24 +227,24 @@ class RunningServices:
             )
         for process in processes:
             server = servers[process.pid]
-            found["roots"] += server.roots if server else []
+            config["roots"] += server.roots if server else []
             if dns := dns_servers[process.pid]:
-                forwarders = dict.fromkeys([*found.get("forwarders", ()), *dns.forwarders])
-                found["forwarders"] = [*forwarders][:MAX_FORWARDERS]
-                found["maas_records"] = found.get("maas_records") or maas_records(dns)
-                found["gaps"] = found.get("gaps", {}) | dns.gaps
+                forwarders = dict.fromkeys([*config.get("forwarders", ()), *dns.forwarders])
+                config["forwarders"] = [*forwarders][:MAX_FORWARDERS]
+                config["maas_records"] = config.get("maas_records") or maas_records(dns)
+                config["gaps"] = config.get("gaps", {}) | dns.gaps
             if process.name == "smbd":
-                found["shares"] |= read_smb_shares(process)
+                config["shares"] |= read_smb_shares(process)
             elif process.name == "ganesha.nfsd":
-                found["shares"] |= read_ganesha_exports(process)
+                config["shares"] |= read_ganesha_exports(process)
         # A request makes a web server read its root, which would wake what the agent spares.
-        holding = {it: mount_at(resolve(it, mounts), mounts) for it in found["roots"]}
-        found["dormant"] = {
+        holding = {it: mount_at(resolve(it, mounts), mounts) for it in config["roots"]}
+        config["dormant"] = {
             root: reason
             for root, mount in holding.items()
             if (reason := self.disks.reason_to_spare(mount))
         }
-        return found
+        return config
 
 
 def _boot_order(owner: str) -> tuple[bool, bool]:
@@ -248,7 +252,9 @@ def _boot_order(owner: str) -> tuple[bool, bool]:
     return owner != "init.scope", owner != "systemd-resolved.service"
 
 
-def _merge_by_key(sockets: Sequence[ServiceEndpoint], earlier: Json) -> list[ServiceEndpoint]:
+def _merge_by_key(
+    sockets: Sequence[ServiceEndpoint], earlier: Mapping[str, Question]
+) -> list[ServiceEndpoint]:
     """Join the sockets on the host's network, which have one address each, into listeners.
 
     Two servers may share a port. The first has the key ``53/udp``, and the other ``53/udp on

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from blackstart.linux.mounts import unescape
-from blackstart.observe.hoststate.agent.jobs import Json, read_text
+from blackstart.observe.hoststate.agent.jobs import read_text
+from blackstart.observe.hoststate.agent.messages import Share
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 _SHOW_EXPORTS = (
@@ -20,7 +21,7 @@ _SHOW_EXPORTS = (
 _NO = ("no", "false", "0", "off")
 
 
-def read_smb_shares(process: HostProcess) -> dict[str, Json]:
+def read_smb_shares(process: HostProcess) -> dict[str, Share]:
     """Return Samba's shares by name. smbd reads its files again for each new client."""
     file = process.option("-s", "--configfile") or "/etc/samba/smb.conf"
     sections: dict[str, dict[str, str]] = {}
@@ -51,20 +52,20 @@ def _smb_lines(file: str, depth: int = 0) -> Iterator[str]:
             yield line
 
 
-def read_kernel_exports() -> dict[str, Json]:
+def read_kernel_exports() -> dict[str, Share]:
     """Return what the kernel's NFS server exports now, which may differ from /etc/exports."""
     if read_text("/proc/fs/nfsd/threads").strip() in ("", "0"):
         return {}
-    found = {}
+    exports: dict[str, Share] = {}
     for path, client, access in re.findall(
         r"(?m)^(\S+)\s+(\S*)\((r[ow])", read_text("/var/lib/nfs/etab")
     ):
         plain = unescape(path)
-        found[f"NFS export {plain} to {client}"] = {"path": plain, "access": access}
-    return found
+        exports[f"NFS export {plain} to {client}"] = {"path": plain, "access": access}
+    return exports
 
 
-def read_ganesha_exports(process: HostProcess) -> dict[str, Json]:
+def read_ganesha_exports(process: HostProcess) -> dict[str, Share]:
     """Return what NFS-Ganesha exports now; without its D-Bus interface, what its file says."""
     text = re.sub(r"#.*", "", read_text(process.option("-f") or "/etc/ganesha/ganesha.conf"))
     paths = re.findall(r'(?i)\bpath *= *"?(/[^";]*)', text)

@@ -28,7 +28,7 @@ def read_stray_files(services: RunningServices) -> Json:
     mounted = {mount.path for mount in mounts}
     excluded = services.request["exclude_paths"]
     jobs: dict[str, Job] = {}
-    for point in services.request.get("mount_points", ()):
+    for point in services.request["mount_points"]:
         if point in mounted or any(is_below(point, path) for path in excluded):
             continue
         parent = mount_at(point, mounts)

@@ -16,7 +16,7 @@ def read_lost_volumes(services: RunningServices) -> Json:
     """Return ``MISSING`` or ``EMPTY`` for each such path in the request's ``volumes``."""
     sources = [
         source
-        for owner, paths in services.request.get("volumes", {}).items()
+        for owner, paths in services.request["volumes"].items()
         if owner not in services.owners
         for source in paths
         if not any(is_below(source, excluded) for excluded in services.request["exclude_paths"])

@@ -7,11 +7,12 @@ import http.client
 import json
 import re
 import socket
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from urllib.parse import quote, urljoin, urlsplit
 
 from blackstart.observe.hoststate.agent.jobs import Json
+from blackstart.observe.hoststate.agent.messages import Question
 
 MOST_BYTES = 1 << 16
 MOST_REDIRECTS = 2
@@ -48,7 +49,7 @@ _HEADING = re.compile(r"<(title|h1)\b[^>]*>(.{0,300}?)</\1", re.DOTALL)
 _VARYING = re.compile(r"[0-9a-f]{8,}|[\w-]{24,}|\d+")
 
 
-def get(connect: Callable[[], socket.socket], question: Json) -> Json:
+def get(connect: Callable[[], socket.socket], question: Question) -> Json:
     """Request a page, following redirects within the same site. Raises ``OSError``."""
     scheme = "https" if question.get("tls") else "http"
     host = question.get("name") or question["address"]
@@ -118,7 +119,7 @@ def _request(connect: Callable[[], socket.socket], url: str) -> tuple[int, str, 
         return response.status, response.getheader("Location", ""), body
 
 
-def describe_page(text: str, fields: tuple[str, ...] | list[str] = ()) -> Json:
+def describe_page(text: str, fields: Sequence[str] = ()) -> Json:
     """Return the kind of a page, a digest that ignores numbers, and the named fields of JSON."""
     lowered = text.lower()
     headings = [re.sub(r"<[^>]*>", "", it).strip() for _, it in _HEADING.findall(lowered)[:3]]

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
+from typing import Any
 
 from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate.agent.actions import ACTION
@@ -114,7 +115,7 @@ class ClusterClient:
 
 
 def _first_question(entry: PodNetworkEndpoint) -> ServiceProbeRequest:
-    fields = entry.questions[0] if entry.questions else {"protocol": "connect"}
+    fields: Mapping[str, Any] = entry.questions[0] if entry.questions else {"protocol": "connect"}
     id_parts = (entry.name, fields["protocol"], fields.get("name"), fields.get("path"))
     return ServiceProbeRequest(
         **fields,

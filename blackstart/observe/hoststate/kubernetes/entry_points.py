@@ -8,10 +8,11 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.actions import mark_action
+from blackstart.observe.hoststate.agent.messages import Question
 from blackstart.observe.hoststate.kubernetes.model import ContainerPort, KubernetesState, Pod
 
 POD_NETWORK = "the pod network to "
@@ -22,8 +23,8 @@ _CONTROLLERS = re.compile(r"traefik|ingress|contour|envoy|kong|caddy|haproxy|api
 _DNS_IMAGES = re.compile(r"pi-?hole|adguard|dns|unbound|bind9?\b|blocky|knot")
 _SCHEMES = {"http": "http", "web": "http", "https": "https", "websecure": "https"}
 _PLAIN_PATH = re.compile(r"/[\w./-]*")
-_CLUSTER_NAME = {"protocol": "dns", "name": "kubernetes.default.svc.cluster.local", "path": "A"}
-_ROOT = {"protocol": "dns", "name": ".", "path": "NS", "upstreams": ["its upstream resolver"]}
+_CLUSTER_NAME = Question(protocol="dns", name="kubernetes.default.svc.cluster.local", path="A")
+_ROOT = Question(protocol="dns", name=".", path="NS", upstreams=["its upstream resolver"])
 
 
 class KubernetesServicePort(Record):
@@ -98,7 +99,7 @@ class PodNetworkEndpoint:
     port: int
     owner: str
     target: str = ""
-    questions: Sequence[Mapping[str, Any]] = field(default_factory=tuple)
+    questions: Sequence[Question] = field(default_factory=tuple)
     upstreams: Sequence[str] = ()
     via: str = ""
     is_published: bool = True
@@ -362,13 +363,13 @@ class _PodEndpointFinder:
                 )
 
 
-def _http(name: str = "", path: str = "/", *, tls: bool = False) -> dict[str, Any]:
+def _http(name: str = "", path: str = "/", *, tls: bool = False) -> Question:
     return {"protocol": "http", "name": name, "path": path, "tls": tls}
 
 
 def _declared_questions(
     backends: Sequence[_ServiceBackendPod], transport: str, name: str
-) -> list[dict[str, Any]]:
+) -> list[Question]:
     """Return the request for a port whose protocol a probe, an image or a port's name declares."""
     if not backends:
         return []

@@ -8,7 +8,12 @@ from typing import Any
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.agent.pods import PodContainer
+from blackstart.observe.hoststate.agent.messages import (
+    EntryPoint,
+    OptionalTopics,
+    PodContainer,
+    Question,
+)
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     POD_NETWORK,
     KubernetesNetwork,
@@ -46,7 +51,7 @@ class KubernetesReadResult:
     """
 
     parts: Json = field(default_factory=dict)
-    request: Json = field(default_factory=dict)
+    request: OptionalTopics = field(default_factory=OptionalTopics)
     unsent: dict[str, ServiceProbeExchange] = field(default_factory=dict)
 
 
@@ -107,14 +112,14 @@ def describe_node(
         "kubernetes": Observed[KubernetesState](source=SOURCE, value=cluster),
         "workloads": Observed(source=SOURCE, value=cluster.counts),
     }
-    request: Json = {"pods": _containers(cluster, network), "entry_points": requests}
+    request: OptionalTopics = {"pods": _containers(cluster, network), "entry_points": requests}
     if earlier is None:
         request["unrequested_routes"] = unrequested_routes(network, entries)
     return KubernetesReadResult(parts, request, unsent)
 
 
-def _first_request(entry: PodNetworkEndpoint, state: HostState) -> Json:
-    shared = {
+def _first_request(entry: PodNetworkEndpoint, state: HostState) -> EntryPoint:
+    shared: Question = {
         "is_entry_point": True,
         "is_published": entry.is_published,
         "via": entry.via,
@@ -132,9 +137,16 @@ def _first_request(entry: PodNetworkEndpoint, state: HostState) -> Json:
     }
 
 
-def _repeat(question: ServiceProbeRequest) -> Json:
-    place = question.model_dump(include={"endpoint", "owner", "address", "port"})
-    return {**place, "target": "", "shared": {}, "questions": [question.model_dump()]}
+def _repeat(question: ServiceProbeRequest) -> EntryPoint:
+    return {
+        "endpoint": question.endpoint,
+        "owner": question.owner,
+        "address": question.address,
+        "port": question.port,
+        "target": "",
+        "shared": {},
+        "questions": [question.as_question()],
+    }
 
 
 def follow_question(

@@ -23,6 +23,7 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, ExternalHostConnector
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
+from tests.support.agent.fake_host import agent_request
 from tests.support.servers.agent_targets import (
     questions,
     server,  # noqa: F401
@@ -42,7 +43,7 @@ def addressed(asked, *, indirect=False):
     """Return the address that the agent chooses for each question, by the question's id."""
     process = HostProcess(1, 0, "nginx", "nginx.service", "")
     services = SimpleNamespace(
-        request={"questions": None, "uplinks": [LAN], "indirect": indirect},
+        request=agent_request(uplinks=[LAN], indirect=indirect),
         endpoints=[ServiceEndpoint("81/tcp", "nginx.service", process, "81/tcp", 81, ["0.0.0.0"])],
         configured={"nginx.service": {"questions": {"81/tcp": asked}}},
     )
