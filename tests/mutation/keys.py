@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import ast
+import os
 import subprocess
 import sys
 import tempfile
+import zlib
 from collections.abc import Iterator
 
 from tests.mutation import mutants
@@ -55,5 +57,7 @@ def fails_type_check(mutant: Mutant) -> bool:
     with tempfile.NamedTemporaryFile("w", suffix=".py") as shadow:
         shadow.write(mutant.source)
         shadow.flush()
+        # mypy trusts its cache for a file of the same size that was written in the same second.
+        os.utime(shadow.name, (0, zlib.crc32(mutant.source.encode()) // 2))
         is_rejected = check("--shadow-file", mutant.file, shadow.name).returncode == 1
     return is_rejected and check().returncode == 0
