@@ -14,7 +14,8 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate import remote
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.causes import group_by_cause, owner_of
+from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
@@ -212,10 +213,12 @@ class HypervisorReader:
             return guest, reader.read_baseline(own) if own else reader.read()
         before = baseline.guest_states[guest.key]
         state = reader.read(before, last=last)
-        result = assess(guest.id, before, state)
-        if all(loss.is_pending for loss in result.losses):
+        changes = compare(before, state)
+        groups = group_by_cause((*changes.lost, *changes.pending), before)
+        if all(group.problem in changes.pending for group in groups):
             return guest, state
-        logs = read_logs(reader.runner, guest.id, result.owners, before)
+        owners = [*dict.fromkeys(owner_of(group.problem) for group in groups)]
+        logs = read_logs(reader.runner, guest.id, owners, before)
         return guest.model_copy(update={"logs": logs}), state
 
     def _enter(self, guest: GuestState) -> HostStateReader:
