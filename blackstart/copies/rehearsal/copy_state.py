@@ -16,19 +16,19 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.linux import resolvers
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
-from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.comparison import rules_for
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
-    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
+from blackstart.observe.hoststate.samples import sample_of
 from blackstart.observe.hoststate.waiting import LOGIN
 
 _NEIGHBOURS = " ".join(["cat /proc/net/arp", *resolvers.FILES])
@@ -140,7 +140,9 @@ class RestoredGuestComparer:
             limitation=limitation,
         )
         self.result = judge.judge(result, self._site.inventory.compare)
-        return replace(result.sample(0.0, 0.0, has_retried=False), problems=judge.awaited(result))
+        return replace(
+            sample_of(result, 0.0, 0.0, has_retried=False), problems=judge.awaited(result)
+        )
 
     def _describe_missing_neighbours(self, original: HostState) -> str:
         with suppress(DriverError):

@@ -30,18 +30,18 @@ from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.compare import without_variation
 from blackstart.observe.hoststate.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, HostStateReader
 from blackstart.observe.hoststate.recovery import (
-    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
+from blackstart.observe.hoststate.samples import sample_of
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 
@@ -78,7 +78,7 @@ class GuestInspectionResult:
             problems = {"copy/a service": RecoveryPendingReason.FINAL}
         elif self.problems or self.booting or not self.answers:
             problems["copy/a service"] = RecoveryPendingReason.MISSING
-        ages = self.result.sample(began, at, has_retried=True).ages if self.result else {}
+        ages = sample_of(self.result, began, at, has_retried=True).ages if self.result else {}
         return RecoverySample(began, at, problems, ages, has_retried=True)
 
 

@@ -48,6 +48,7 @@ from blackstart.observe.hoststate.recovery import (
     next_step,
     unchanged_since,
 )
+from blackstart.observe.hoststate.samples import sample_of
 from blackstart.pace import paced
 
 POLL_S = 1.0
@@ -451,7 +452,7 @@ class TwinBootWatcher:
     ) -> RecoverySample:
         sample = RecoverySample(began, at, has_retried=retry)
         if self._assessment is not None:
-            sample = self._assessment.sample(began, at, has_retried=retry)
+            sample = sample_of(self._assessment, began, at, has_retried=retry)
         return replace(sample, problems={judge.item_of(it): judge.status_of(it) for it in losses})
 
     def _conclude(

@@ -22,8 +22,7 @@ from blackstart.copies.twin.loss import (
     TwinLimitation,
     TwinRegression,
 )
-from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.pace import paced
 
 K = TypeVar("K", bound=Hashable)

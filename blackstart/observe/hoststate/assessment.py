@@ -26,19 +26,17 @@ from blackstart.observe.hoststate.changes import (
     PROCESS_PARTS,
     STOPPED,
     HostStateChanges,
+    RecoveryPendingReason,
     StateRegression,
     join_first_names,
 )
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
-from blackstart.observe.hoststate.lasting_causes import has_lasting_cause
 from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.prior_failures import prior_failures
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason, RecoverySample
-from blackstart.observe.hoststate.restorers import host_idle_s, idle_s
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
 from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
@@ -181,32 +179,6 @@ class RecoveryAssessment:
             for problem in self.warnings
         )
         return replace(self, warnings=tuple(warnings))
-
-    def idle_s(self, loss: CauseWithRegressions) -> float:
-        """Return for how many seconds nothing will restore a missing item; zero if it may."""
-        if loss.status is not RecoveryPendingReason.MISSING:
-            return 0.0
-        if has_lasting_cause(loss.problem, self.before, self.after):
-            return host_idle_s(self.before, self.after)
-        return idle_s(loss.problem, self.before, self.after) if self.changes.rebooted else 0.0
-
-    def sample(self, began: float, at: float, *, has_retried: bool) -> RecoverySample:
-        """Return this comparison as one read of a wait."""
-        tolerated = {problem.key for problem, _ in self.tolerated}
-        return RecoverySample(
-            began,
-            at,
-            {problem.key: status for problem, status in reversed(self.awaited)},
-            {key: age_s for key, age_s in self.changes.ages.items() if key not in tolerated},
-            {problem.key: problem.due_s for problem, _ in self.awaited if problem.due_s},
-            has_retried,
-            {loss.problem.key: seconds for loss in self.losses if (seconds := self.idle_s(loss))},
-            frozenset(
-                loss.problem.key
-                for loss in self.losses
-                if all(problem.is_unconfirmed for problem in (loss.problem, *loss.consequences))
-            ),
-        )
 
     def results(self, still_starting: Verdict = Verdict.FAIL) -> list[RecoveryItemResult]:
         """Return each cause of a loss, and then each item or part that could not be read."""

@@ -1,6 +1,8 @@
 """The result of comparing two states of a host."""
 
 from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import Enum, auto
 from fnmatch import fnmatchcase
 from itertools import starmap
 from typing import Literal, NamedTuple
@@ -12,6 +14,7 @@ from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import Fix, is_repair
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_first, join_with_and
 
@@ -26,6 +29,46 @@ ANY_CONTAINER = "a container"
 """The owner of a published port whose container is not known."""
 STOPPED = "stopped"
 """The kind of a warning about something that its owner has stopped; the fix starts it."""
+LONGEST_DUE_S = 300.0
+"""The longest that a problem's own timer can extend the deadline."""
+
+
+class RecoveryPendingReason(Enum):
+    """Why an item is not back, which determines how long it is awaited."""
+
+    STARTING = auto()
+    """The host is working on it, so it has until the deadline."""
+    RECOVERING = auto()
+    """It is catching up. It has until the deadline, and is only unproven if it needs longer."""
+    MISSING = auto()
+    """It may return by itself, so it has the warm-up time, within the deadline."""
+    FINAL = auto()
+    """Nothing will bring it back, so it has only the settle time."""
+    UNREAD = auto()
+    """It could not be read this time. It is awaited like a missing item."""
+
+    def verdict(self, still_starting: Verdict) -> Verdict:
+        """Return the verdict for an item that has this status when the wait ends."""
+        if self is RecoveryPendingReason.STARTING:
+            return still_starting
+        return (
+            Verdict.UNPROVEN
+            if self in (RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING)
+            else Verdict.FAIL
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class UncomparedItem:
+    """An ``item`` that was not compared. ``owner`` is a unit, ``container KEY``, or empty.
+
+    ``is_secondary`` marks a port of an owner that has answered on another one.
+    """
+
+    owner: str
+    item: str
+    reason: str
+    is_secondary: bool = False
 
 
 class LostNeed(NamedTuple):

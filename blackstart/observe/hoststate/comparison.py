@@ -13,9 +13,13 @@ from blackstart.model.network.address_map import address_map
 from blackstart.model.repairs.containers import control_containers
 from blackstart.model.results.fixes import Fix
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression, join_first_names
+from blackstart.observe.hoststate.changes import (
+    ANY_CONTAINER,
+    StateRegression,
+    UncomparedItem,
+    join_first_names,
+)
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.gaps import UncomparedItem
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 

@@ -8,13 +8,13 @@ from urllib.parse import urlsplit
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, Service
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
-from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
+from blackstart.observe.hoststate.samples import idle_s_of
 
 
 def needs_repair(loss: CauseWithRegressions, result: RecoveryAssessment) -> bool:
     """Return whether a loss lasts until the owner or a scheduled job acts."""
-    return loss.status is RecoveryPendingReason.FINAL or result.idle_s(loss) > 0
+    return loss.status is RecoveryPendingReason.FINAL or idle_s_of(loss, result) > 0
 
 
 def lost_subjects(inventory: Inventory, result: RecoveryAssessment) -> Iterator[str]:

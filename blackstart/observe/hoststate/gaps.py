@@ -4,27 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 
 from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.kinds import etcd
+from blackstart.observe.hoststate.changes import UncomparedItem
 from blackstart.observe.hoststate.model import HostState, ListeningPort
 
 _PORT = re.compile(r"the answer of port (\d+/\w+)(?: \((.*)\))?")
 """Matches a port in ``HostState.gaps``. Earlier versions stored its program, and no owner."""
-
-
-@dataclass(frozen=True, slots=True)
-class UncomparedItem:
-    """An ``item`` that was not compared. ``owner`` is a unit, ``container KEY``, or empty.
-
-    ``is_secondary`` marks a port of an owner that has answered on another one.
-    """
-
-    owner: str
-    item: str
-    reason: str
-    is_secondary: bool = False
 
 
 def gaps_of(state: HostState) -> Iterator[UncomparedItem]:

@@ -9,43 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import Enum, auto
 from itertools import pairwise, takewhile
 from math import inf
 
-from blackstart.model.results.verdict import Verdict
+from blackstart.observe.hoststate.changes import LONGEST_DUE_S, RecoveryPendingReason
 
 POLL_S, LONGEST_POLL_S = 3.0, 15.0
-LONGEST_DUE_S = 300.0
-"""The longest that a problem's own timer can extend the deadline."""
 AGE_ERROR_S = 2.0
 """Hosts report ages in whole seconds."""
 _TIMER_ERROR_S = 0.01
-
-
-class RecoveryPendingReason(Enum):
-    """Why an item is not back, which determines how long it is awaited."""
-
-    STARTING = auto()
-    """The host is working on it, so it has until the deadline."""
-    RECOVERING = auto()
-    """It is catching up. It has until the deadline, and is only unproven if it needs longer."""
-    MISSING = auto()
-    """It may return by itself, so it has the warm-up time, within the deadline."""
-    FINAL = auto()
-    """Nothing will bring it back, so it has only the settle time."""
-    UNREAD = auto()
-    """It could not be read this time. It is awaited like a missing item."""
-
-    def verdict(self, still_starting: Verdict) -> Verdict:
-        """Return the verdict for an item that has this status when the wait ends."""
-        if self is RecoveryPendingReason.STARTING:
-            return still_starting
-        return (
-            Verdict.UNPROVEN
-            if self in (RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING)
-            else Verdict.FAIL
-        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,20 +13,20 @@ from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.causes import owner_of
-from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.outages import TimedHostRead
 from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
-    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     certain_losses,
     next_step,
 )
+from blackstart.observe.hoststate.samples import sample_of
 
 LOGIN = "login"
 """The item that is missing in a read that failed altogether."""
@@ -107,7 +107,7 @@ class HostRecoveryWaiter:
 
     def postpone_first_read(self, earlier: TimedHostRead) -> None:
         """Schedule the first read for the end of the hold time, if ``earlier`` had no problem."""
-        sample = earlier.result.sample(earlier.began, earlier.at, has_retried=False)
+        sample = sample_of(earlier.result, earlier.began, earlier.at, has_retried=False)
         step = next_step([sample], self.policy)
         if isinstance(step, PollAgainDecision) and not sample.problems:
             self.step = replace(step, at=step.at + AGE_RESOLUTION_S)
@@ -128,7 +128,7 @@ class HostRecoveryWaiter:
             )
         else:
             self.outcome = self.assess(read.state)
-            sample = self.outcome.sample(read.began, read.at, has_retried=self._retries)
+            sample = sample_of(self.outcome, read.began, read.at, has_retried=self._retries)
         self.samples.append(sample)
         self.step = next_step(self.samples, self.policy)
         if (

@@ -9,7 +9,7 @@ from blackstart.model.results.finding import Finding, FindingImpact, FindingOrig
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.categories import category_of, known_categories
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.subject import HostStateTopicGroup
 
 _CLAIMS = {

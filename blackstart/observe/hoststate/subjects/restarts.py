@@ -9,9 +9,9 @@ from itertools import pairwise
 from math import ceil
 from statistics import median_high
 
+from blackstart.observe.hoststate.changes import LONGEST_DUE_S
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import LOOP, YOUNG_S, HostState
-from blackstart.observe.hoststate.recovery import LONGEST_DUE_S
 
 SLOWEST_LOOP_S = 900
 """A service that has run for this long is not in a loop."""

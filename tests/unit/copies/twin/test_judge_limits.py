@@ -30,8 +30,7 @@ from blackstart.copies.twin.loss import (
     UNITS,
     TwinRegression,
 )
-from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
 
 PANIC = StuckBootState("", "panic")
 NO_KERNEL = {"has_kernel": False}

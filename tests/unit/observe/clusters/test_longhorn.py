@@ -15,7 +15,7 @@ from blackstart.observe.clusters.kinds.longhorn import KIND
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.clusters.script import cluster_sections, parse_view
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
+from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from tests.support.states.cluster_states import compare_site, host
 from tests.support.states.cluster_views import INVENTORY, only_cluster
 from tests.support.vendors.fake_kubectl import below, install

@@ -26,6 +26,7 @@ from blackstart.observe.hoststate.model import (
     UnsavedChange,
 )
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
+from blackstart.observe.hoststate.samples import sample_of
 from blackstart.observe.hoststate.stale_files import read_stale_files
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
 from tests.support.hosts.local_runner import LocalRunner
@@ -266,7 +267,7 @@ def test_flush_of_dockers_rules_is_its_own_cause_and_is_not_awaited():
     after = host(
         {}, "second", more={"upcoming": {"next_job_s": 3600}}, firewall=FirewallState(), **has
     )
-    sample = assess("nas", before, after).sample(0, 0, has_retried=False)
+    sample = sample_of(assess("nas", before, after), 0, 0, has_retried=False)
     assert sample.idle_s == {"podman/web": 3600, "firewall/Docker": 3600}
 
 

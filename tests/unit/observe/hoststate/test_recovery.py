@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from blackstart.model.results.verdict import Verdict
+from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
-    RecoveryPendingReason,
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,

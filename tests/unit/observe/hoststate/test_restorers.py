@@ -9,6 +9,7 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
     MountedFilesystemState,
 )
+from blackstart.observe.hoststate.samples import sample_of
 from tests.support.states.behaviour_states import APP, host, service
 from tests.support.states.subject_cases import unit, units
 
@@ -26,7 +27,7 @@ def idle_s(had, has, *, now=(), app=(), upcoming=(), boot_id="second", **fields)
 
     result = assess("nas", state("first", had, ()), state(boot_id, has, now))
     (loss,) = result.losses
-    return result.sample(0, 0, has_retried=False).idle_s.get(loss.problem.key, 0)
+    return sample_of(result, 0, 0, has_retried=False).idle_s.get(loss.problem.key, 0)
 
 
 def mounted(path="/srv/a", kind="ext4"):

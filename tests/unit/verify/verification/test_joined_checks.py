@@ -9,10 +9,9 @@ from blackstart.model.repairs.units import enable_units
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
 from blackstart.observe.hoststate.logs import best_line
 from blackstart.observe.hoststate.model import DatabaseServer, FailedCheck
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from blackstart.verify.verification.boot_summary import judge_boot
 from blackstart.verify.verification.losses import without_repairs
 from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot

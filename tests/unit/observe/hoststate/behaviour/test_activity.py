@@ -9,6 +9,7 @@ import pytest
 from blackstart.observe.hoststate.agent.behaviour_roles import count_writes
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, StopPollingDecision, next_step
+from blackstart.observe.hoststate.samples import sample_of
 from tests.support.states.after_fault import AGE, ON_SHARE, after_fault
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
 
@@ -60,7 +61,7 @@ def test_steady_writer_is_lost_if_it_stays_idle_after_an_error_about_the_fault(w
 )
 def test_writer_needs_a_hold_time_only_if_it_had_stopped(first, is_finished):
     samples = [
-        after_fault(STEADY, now, ON_SHARE).sample(at, at + 1, has_retried=False)
+        sample_of(after_fault(STEADY, now, ON_SHARE), at, at + 1, has_retried=False)
         for at, now in ((0, first), (4, writes(250, 995, 990) | PAUSED))
     ]
     assert samples[0].problems

@@ -14,6 +14,7 @@ from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, StopPollingDecision, next_step
+from blackstart.observe.hoststate.samples import sample_of
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
 from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
@@ -99,7 +100,7 @@ def test_wait_outlasts_a_short_budget_so_that_silence_is_never_unproven():
     while True:
         counts[at] = 1010
         result = compare(counts)
-        samples.append(result.sample(at, at, has_retried=True))
+        samples.append(sample_of(result, at, at, has_retried=True))
         if isinstance(step := next_step(samples, policy), StopPollingDecision):
             break
         at = round(step.at)

@@ -3,6 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -10,7 +11,6 @@ from blackstart.observe.hoststate.model import (
     ServiceDirectoryState,
 )
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
-from blackstart.observe.hoststate.recovery import RecoveryPendingReason
 from tests.support.states.host_states import state
 from tests.support.states.kubernetes_cluster import Cluster, ago
 
