@@ -86,9 +86,10 @@ def test_job_of_another_user_might_start_a_server_only_if_it_names_it(host, line
 
 @pytest.mark.parametrize(("unit", "servers"), [(SESSION, {PORT: ""}), ("other.service", {})])
 def test_server_is_matched_through_its_parent_in_the_same_unit(host, unit, servers):
-    host.start(99, "/opt/bin/plotter", unit=unit)
-    start_server(host, "worker", parent=99)
-    assert boot_job(host, "@reboot root /opt/bin/plotter").servers == servers
+    host.start(98, "sudo -u maker plotter", unit=unit)
+    host.start(99, "/opt/bin/plotter", unit=unit, parent=98, uid=1000)
+    start_server(host, "worker", parent=99, uid=1000)
+    assert boot_job(host, "@reboot maker /opt/bin/plotter").servers == servers
 
 
 def test_program_that_only_has_the_command_as_its_argument_is_not_matched(host):

@@ -119,3 +119,15 @@ def test_child_of_a_program_that_serves_the_login_is_not_listed(host, output, te
     set_status(host, 100, terminal=terminal)
     host.start(101, "meter", unit=SESSION, parent=100)
     assert [*read_programs(host.services())] == programs
+
+
+def test_foreground_program_whose_streams_are_redirected_is_listed(host):
+    host.start(100, "meter", unit=SESSION)
+    set_status(host, 100, group=100, terminal=34816, foreground=100)
+    assert [*read_programs(host.services())] == ["meter"]
+
+
+def test_program_that_has_outlived_its_cron_job_is_listed(host):
+    host.start(20, "cron")
+    host.start(100, "meter", unit="cron.service")
+    assert read_programs(host.services()) == {"meter": "cron"}

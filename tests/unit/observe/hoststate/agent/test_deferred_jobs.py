@@ -71,7 +71,7 @@ def test_each_trigger_reports_the_files_of_its_service(host):
 def test_timer_needs_its_environment_file_working_directory_and_first_command(host):
     job = timer_job(
         host,
-        ExecStartPre=command("/opt/prepare"),
+        ExecStartPre=f"{command('/opt/prepare')}\nExecStartPre={command('/opt/generated')}",
         EnvironmentFiles="/etc/backup.env (ignore_errors=no)",
         WorkingDirectory="/srv/backup",
     )

@@ -45,9 +45,9 @@ def test_shallow_count_includes_directories_but_not_their_content(host):
 
 
 def test_directory_with_a_cache_tag_is_not_counted(host):
-    for path in ("page", "build/CACHEDIR.TAG", "build/object", "build/inner/object"):
+    for path in ("page", "build/CACHEDIR.TAG", "build/object", "build/inner/object", "docs/page"):
         host.write(f"/srv/{path}", "text")
-    assert count()["files"] == 1
+    assert count()["files"] == 2
 
 
 def test_subdirectory_that_cannot_be_listed_does_not_stop_the_count(host):
