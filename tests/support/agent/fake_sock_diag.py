@@ -69,7 +69,7 @@ class FakeSockDiag:
         network = self._network_of(pid)
         self._records.append(_Record(network, family, _PROTOCOLS[transport], state, message, info))
 
-    def add_unix(self, pid, inode, state, path="", peer=0, kind=socket.SOCK_STREAM) -> None:
+    def add_unix(self, pid, inode, state, path="", *, peer=0, kind=socket.SOCK_STREAM) -> None:
         """Add a Unix socket. An abstract one has a ``path`` that starts with a null byte."""
         message = struct.pack("=BBBxI8x", socket.AF_UNIX, kind, state, inode)
         message += _attribute(0, path.encode() + b"\0") if path else b""

@@ -261,7 +261,7 @@ class LiveHost(FakeHost, ExitStack):
         """Connect two processes through a listener, or without a ``path`` by a socket pair."""
         client_end, server_end = self.open_socket(pid), self.open_socket(server)
         self.sock_diag.add_unix(pid, client_end, ESTABLISHED, peer=server_end)
-        self.sock_diag.add_unix(server, server_end, ESTABLISHED, path, client_end)
+        self.sock_diag.add_unix(server, server_end, ESTABLISHED, path, peer=client_end)
 
     def set_writes(self, pid: int, calls: int, size: int = 0) -> None:
         self.write(f"/proc/{pid}/io", f"wchar: {size or 100 * calls}\nsyscr: 7\nsyscw: {calls}\n")

@@ -306,6 +306,13 @@ def test_output_of_a_pod_comes_from_the_file_of_the_kubelet(host):
     assert error_lines(service) == ["error: no database"]
 
 
+def test_server_without_connections_of_its_own_is_not_watched(host):
+    host.start(100, "app")
+    host.bind(100, 80)
+    host.set_writes(100, 5000)
+    assert read(host, watch_writes=True).now == NOW
+
+
 @pytest.mark.parametrize("is_requested", [True, False])
 def test_steady_writer_is_watched_on_request(host, is_requested):
     host.start(100, "app")

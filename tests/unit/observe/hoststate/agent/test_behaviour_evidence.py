@@ -47,6 +47,13 @@ def test_version_ignores_a_script_that_was_replaced_after_the_start(host):
     without_script = view.version()
     host.set_status("/opt/main.py", changed=STARTED + 1)
     assert view.version() == without_script
+    host.set_status("/opt/main.py", changed=STARTED + 0.5)
+    assert view.version() != without_script
+
+
+def test_kernel_files_are_not_read_as_settings(host):
+    host.write("/sys/class/value", "45000")
+    assert "45000" not in view_of(host, "app --path=/sys").settings()
 
 
 @pytest.mark.parametrize(

@@ -129,7 +129,7 @@ def test_unix_connection_names_the_service_and_not_systemd_that_shares_its_socke
     client_end, server_end = host.open_socket(APP), host.open_socket(DB)
     host.open_socket(1, server_end)
     host.sock_diag.add_unix(APP, client_end, ESTABLISHED, peer=server_end)
-    host.sock_diag.add_unix(DB, server_end, ESTABLISHED, "/run/db5.sock", client_end)
+    host.sock_diag.add_unix(DB, server_end, ESTABLISHED, "/run/db5.sock", peer=client_end)
     services = host.behaviour().services
     connection = services["app.service"].connections["db.service"]
     assert (connection.address, connection.port) == ("/run/db*.sock", 0)

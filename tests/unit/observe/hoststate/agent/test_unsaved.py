@@ -216,3 +216,11 @@ def test_udev_rule_that_is_newer_than_the_device_may_create_the_link(host):
     add_link(host)
     host.start(100, f"app {LINK}")
     assert [change.doubt for change in host.unsaved_changes()] == [f"{rules} creates it"]
+
+
+def test_all_links_in_the_arguments_of_the_main_process_are_checked(host):
+    add_link(host, "S:by-udev\n")
+    host.link("/dev/by-udev", DEVICE)
+    host.start(100, f"app /dev/by-udev {DEVICE} {LINK}")
+    host.start(101, "worker", unit=APP, parent=100)
+    assert [change.path for change in host.unsaved_changes()] == [LINK]
