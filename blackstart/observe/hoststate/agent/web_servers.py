@@ -339,8 +339,7 @@ def read_caddy(process: HostProcess) -> WebServerConfig:
             text = json.dumps(route)
             names = [it for match in route.get("match", ()) for it in match.get("host", ())]
             upstreams = re.findall(r'"dial": "([^"]+)"', text) + ["sablier"] * ("sablier" in text)
-            rewrites = re.findall(r'"handler": "rewrite", "uri": "([^"{]*)', text)
-            upstreams += mark_action("/", [""] * bool(upstreams), rewrites)
+            upstreams += mark_action("/", [""] * bool(upstreams), [*_caddy_rewrites(route)])
             roots = re.findall(r'"root": "(/[^"{]*)"', text)
             server.roots += roots
             guarded = '"authentication"' in text
@@ -356,3 +355,16 @@ def read_caddy(process: HostProcess) -> WebServerConfig:
                     site.lan_only = _excludes_loopback(allowed)
                     server.sites.append(site)
     return server
+
+
+def _caddy_rewrites(node: Any) -> Iterator[str]:
+    """Yield the start of each URI to which a route rewrites a request; ``?`` for a new method."""
+    if isinstance(node, dict):
+        if node.get("handler") in ("rewrite", "reverse_proxy"):
+            rewrite = node.get("rewrite", node)
+            if not (rewrite.get("method") == "GET" and "handle_response" in node):  # forward_auth
+                yield rewrite.get("uri", "").partition("{")[0]
+            yield from ["?"] * (rewrite.get("method", "GET") != "GET")
+        node = [*node.values()]
+    for child in node if isinstance(node, list) else ():
+        yield from _caddy_rewrites(child)

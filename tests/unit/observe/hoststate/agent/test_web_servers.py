@@ -96,6 +96,17 @@ def test_caddy_rewrite_to_a_switch_is_marked_as_an_action(host):
     assert site.paths == {"/": ["192.0.2.7:80", ACTION]}
 
 
+@pytest.mark.parametrize(
+    ("name", "is_action"),
+    [("relay", True), ("post", True), ("put", True), ("prefix", False), ("sso", False)],
+)
+def test_caddy_proxy_that_changes_the_method_or_the_page_is_marked_as_an_action(
+    host, name, is_action
+):
+    site = caddy_sites(host, recording("caddy/rewrites.json"))[f"{name}.example.org"]
+    assert (ACTION in site.paths["/"]) is is_action
+
+
 def test_caddy_site_with_the_sablier_plugin_has_it_as_an_upstream(host):
     content = recording("caddy/sites.json").replace(b'"metrics"', b'"sablier"')
     assert caddy_sites(host, content)[9180].paths == {"/": ["sablier"]}
