@@ -1,5 +1,6 @@
 """The agent reads a client's resolver settings, and looks up names as its C library would."""
 
+import os
 import socket
 import threading
 
@@ -206,3 +207,8 @@ def test_lookup_that_hangs_in_the_c_library_times_out(network, monkeypatch):
     result = make_resolver(HostDnsResolver, timeout_s=0, sources=WITH_MDNS).look_up("tv.local")
     release.set()
     assert result == {"error": "timed out"}
+
+
+def test_c_library_is_limited_to_one_short_attempt(c_library):
+    make_resolver(HostDnsResolver, sources=WITH_MDNS).look_up("tv.local")
+    assert os.environ["RES_OPTIONS"].split() == ["timeout:1", "attempts:1"]

@@ -141,3 +141,16 @@ def test_namespaces_share_the_rate_limit_of_a_resolver(
     network.name_servers[server] = kernel.host_namespace.name_servers[server] = {}
     assert {namespace.query(server, name, upstreams)[0] for name in "abcde"} == {"NXDOMAIN"}
     assert NetworkNamespace(1, namespace.limits).query(server, "f", upstreams) == (result, [])
+
+
+def test_prompt_failure_of_a_stub_is_not_a_timeout(network, namespace):
+    network.name_servers["127.0.0.11"] = {"*": "SERVFAIL"}
+    assert namespace.query("127.0.0.11", "nas.lan", [SERVER]) == ("SERVFAIL", [])
+
+
+@pytest.mark.parametrize(("elapsed_s", "is_sent"), [(1, True), (2, False)])
+def test_deadline_is_postponed_only_by_the_setup_time(kernel, namespace, elapsed_s, is_sent):
+    kernel.now_s += 5
+    namespace.limits.exclude_setup_time(60)
+    kernel.now_s += elapsed_s
+    assert namespace.limits.acquire([SERVER]) is is_sent

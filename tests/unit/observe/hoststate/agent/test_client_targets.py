@@ -64,7 +64,8 @@ def test_excluded_linked_and_binary_files_are_not_read(host):
 
 
 def test_line_that_the_size_limit_cuts_is_ignored(host):
-    host.write(SOURCES, "deb http://mirror.example.org/ stable\n".rjust(8192 + 10, "\n"))
+    start = "\ndeb http://mirror.example.o".rjust(8192, "#")
+    host.write(SOURCES, f"{start}rg/ stable\n")
     assert find_outside_name(host.services(), []) == ("", 0)
 
 

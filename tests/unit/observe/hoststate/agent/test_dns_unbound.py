@@ -85,3 +85,8 @@ def test_listing_that_is_killed_is_a_gap(host, install_control):
 
 def test_missing_programs_give_an_empty_listing(host):
     assert list_from_unbound(host.start(20, "unbound"), "list_local_data") == []
+
+
+def test_setting_after_an_include_on_the_same_line_is_read(host):
+    host.write(CONFIG, 'server: include: "/srv/absent" port: 5335\n')
+    assert read_unbound(host.start(20, "unbound")).ports == {53, 5335}

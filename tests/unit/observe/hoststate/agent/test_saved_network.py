@@ -134,3 +134,12 @@ def test_tunnel_that_is_down_is_not_compared(host):
     host.install("wg", "exit 1")
     host.write(WG_FILE, TUNNEL.replace("10.8.0.1", "10.9.0.1"))
     assert summarize(compare_wireguard()) == []
+
+
+@pytest.mark.parametrize(("down", "up"), [("wg0", "wg1"), ("wg1", "wg0")])
+def test_tunnel_that_is_down_does_not_hide_another_one(host, down, up):
+    host.install("wg", f"""[ "$2" = {down} ] || echo '{TUNNEL}'""")
+    host.write(f"{UNITS}/wg-quick@wg1.service")
+    for name in ("wg0", "wg1"):
+        host.write(f"/etc/wireguard/{name}.conf", TUNNEL.replace("51820", "51821"))
+    assert summarize(compare_wireguard()) == [(f"the port of {up}", "51820", "51821")]
