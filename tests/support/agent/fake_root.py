@@ -114,7 +114,10 @@ class _Listing:
         self._entries = iter(entries)
 
     def __iter__(self):
-        return self._entries
+        return self
+
+    def __next__(self):
+        return next(self._entries)
 
     def __enter__(self):
         return self

@@ -7,15 +7,11 @@ import hashlib
 import json
 import os
 import pwd
-import socket
 import stat
 import struct
-import threading
 import time
-import uuid
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from functools import cache
-from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -39,6 +35,7 @@ from blackstart.observe.hoststate.subject import HostScriptOutput
 from blackstart.observe.hoststate.unsaved import parse_unsaved_changes
 from tests.support.agent.fake_host import FakeHost
 from tests.support.agent.fake_sock_diag import ESTABLISHED, LISTEN, UNCONNECTED, FakeSockDiag
+from tests.support.agent.replay import http_server
 
 NOW = 10_000
 """The seconds since the boot. All times of a ``LiveHost`` are on this clock."""
@@ -166,8 +163,12 @@ class LiveHost(FakeHost, ExitStack):
 
     def serve_docker(self, path: str, body: str) -> None:
         if not self.docker_responses:
-            self.servers[DOCKER_SOCKET] = _start_docker(self.docker_responses, self)
+            self.servers[DOCKER_SOCKET] = self.enter_context(http_server(self._docker_response))
         self.docker_responses[path] = body
+
+    def _docker_response(self, path: str) -> tuple[int, bytes]:
+        status = 200 if path in self.docker_responses else 501
+        return status, self.docker_responses.get(path, "{}").encode()
 
     def network_of(self, pid: int) -> str:
         return str(self.path(f"/proc/{pid}/ns/net").readlink())
@@ -290,31 +291,3 @@ class LiveHost(FakeHost, ExitStack):
 
 def parsed_behaviour(report) -> HostServiceBehaviour:
     return parse_behaviour(HostScriptOutput({}, {"behaviour": json.loads(json.dumps(report))}))
-
-
-def _start_docker(responses, stack: ExitStack) -> str:
-    """Serve ``responses`` until ``stack`` is closed, and return the address."""
-
-    class Handler(BaseHTTPRequestHandler):
-        protocol_version = "HTTP/1.1"
-
-        def do_GET(self):
-            body = responses.get(self.path, "{}").encode()
-            self.send_response_only(200 if self.path in responses else 501)
-            self.send_header("Content-Length", str(len(body)))
-            self.end_headers()
-            self.wfile.write(body)
-
-    def serve():
-        with suppress(OSError):
-            while True:
-                with listener.accept()[0] as connection, suppress(ConnectionError):
-                    Handler(connection, "", None)
-
-    address = f"\0docker-{uuid.uuid4()}"
-    listener = stack.enter_context(socket.create_server(address, family=socket.AF_UNIX))
-    thread = threading.Thread(target=serve, daemon=True)
-    thread.start()
-    stack.callback(thread.join)
-    stack.callback(listener.shutdown, socket.SHUT_RDWR)
-    return address

@@ -47,6 +47,32 @@ def stream_server(
             thread.join()
 
 
+def http_server(respond: Callable[[str], tuple[int, bytes]]):
+    """Return a ``stream_server`` that sends the status and body for each requested path."""
+
+    def handle(stream):
+        while request := stream.readline():
+            while stream.readline().strip():
+                pass
+            status, body = respond(request.split()[1].decode())
+            send(stream, b"HTTP/1.1 %d \r\nContent-Length: %d\r\n\r\n" % (status, len(body)) + body)
+
+    return stream_server(handle)
+
+
+@contextmanager
+def scripted_server(host, address: str | tuple[str, int], replies: dict[bytes, bytes]):
+    """Answer each request in ``replies`` once, at a socket path or TCP address of a fake host."""
+
+    def handle(stream):
+        for _ in replies:
+            send(stream, replies.get(stream.readline(), b""))
+
+    family = socket.AF_UNIX if isinstance(address, str) else socket.AF_INET
+    with stream_server(handle, family) as host.servers[address]:
+        yield
+
+
 def send(stream: BufferedRWPair, reply: bytes) -> None:
     """Write a reply without buffering it."""
     stream.write(reply)

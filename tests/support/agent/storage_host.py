@@ -15,7 +15,6 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.observe.hoststate.agent import mounts, settings
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
-from tests.support.agent import fake_root
 from tests.support.agent.fake_host import AGENT_PID, FakeHost
 
 HANG = RuntimeError(TIMED_OUT)
@@ -43,7 +42,6 @@ class StorageHost(FakeHost):
         super().__init__(directory, monkeypatch)
         libc = SimpleNamespace(syscall=self._open_tree)
         monkeypatch.setattr(ctypes, "CDLL", lambda *_, **__: libc)
-        monkeypatch.setattr(fake_root._Listing, "__next__", _next_entry, raising=False)
         monkeypatch.setattr(settings, "_list_directory", settings._list_directory.__wrapped__)
         monkeypatch.setattr(pwd, "getpwnam", self._users.__getitem__)
         self.log_in_as(0)
@@ -141,7 +139,3 @@ class StorageHost(FakeHost):
         if not is_valid or ("open_tree", path) in self._errors:
             return -1
         return os.open(path, os.O_RDONLY)
-
-
-def _next_entry(listing):
-    return next(iter(listing))

@@ -12,7 +12,7 @@ from blackstart.observe.hoststate.agent.containers import engine_jobs, key_by_im
 from blackstart.observe.hoststate.agent.processes import list_processes
 from blackstart.observe.hoststate.model import RunningContainer
 from tests.support.agent.fake_host import agent_request
-from tests.support.agent.replay import recording, send, stream_server
+from tests.support.agent.replay import http_server, recording
 
 DOCKER_NAMES = ("wiki_app_1", "wiki_db_1", "zigbee", "backup", "preview", "migrate")
 UNNAMED, UNNAMED_OF_UNIT = "wizardly_wozniak", "nostalgic_hermann"
@@ -33,20 +33,13 @@ class DockerEngine:
         self.networks = json.loads(recording("docker/networks.json"))
         self.requested_paths = []
 
-    def handle(self, stream):
+    def respond(self, path):
         documents = {f"/containers/{name}/json": body for name, body in self.containers.items()}
         documents["/networks"] = self.networks
-        while request := stream.readline():
-            while stream.readline().strip():
-                pass
-            path = request.split()[1].decode()
-            self.requested_paths.append(path)
-            status, body = 404, recording("docker/gone.json")
-            if documents.get(path):
-                status, body = 200, json.dumps(documents[path]).encode()
-            send(
-                stream, b"HTTP/1.1 %d \r\nContent-Length: %d\r\n\r\n%b" % (status, len(body), body)
-            )
+        self.requested_paths.append(path)
+        if documents.get(path):
+            return 200, json.dumps(documents[path]).encode()
+        return 404, recording("docker/gone.json")
 
     def read(self, *names):
         return engine_jobs([], {name: name for name in names})["docker"]()
@@ -87,7 +80,7 @@ class PodmanEngine:
 @pytest.fixture
 def docker(host):
     engine = DockerEngine()
-    with stream_server(engine.handle) as address:
+    with http_server(engine.respond) as address:
         host.servers["/var/run/docker.sock"] = address
         yield engine
 

@@ -5,7 +5,7 @@ import pytest
 from blackstart.observe.hoststate.agent.daemons import read_daemons, read_programs
 from blackstart.observe.hoststate.agent.dns_unbound import LISTING_TOO_LONG
 from blackstart.observe.hoststate.model import ResourceServedByDaemon
-from tests.support.agent.scripted_server import scripted_server
+from tests.support.agent.replay import scripted_server
 from tests.support.agent.storage_host import StorageHost
 
 CONFIG = "/etc/haproxy/haproxy.cfg"

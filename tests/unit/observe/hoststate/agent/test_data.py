@@ -7,7 +7,7 @@ import pytest
 from blackstart.observe.hoststate.agent.data import read_databases, read_directories
 from blackstart.observe.hoststate.agent.directories import MOST_PER_OWNER
 from blackstart.observe.hoststate.model import DatabaseServer, ServiceDirectoryState
-from tests.support.agent.scripted_server import scripted_server
+from tests.support.agent.replay import scripted_server
 from tests.support.agent.storage_host import ASLEEP, DENIED, HANG, STALE, StorageHost
 
 REDIS = "redis-server.service Redis"
