@@ -12,8 +12,8 @@ from blackstart.model.hosts.boot_commands import BootJob
 from blackstart.model.hosts.manual_changes import ManuallyStartedProcess
 from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES
 from blackstart.model.results.fixes import Fix, join_fixes
-from blackstart.observe.hoststate.boot_jobs import boot_job_advice, job_starting
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subjects.boot_jobs import boot_job_advice, job_starting
 
 
 def expect_no_manual_servers(

@@ -22,7 +22,10 @@ from blackstart.observe.hoststate.model import (
     UnsavedChange,
     error_kind,
 )
-from blackstart.observe.hoststate.unsaved import describe_unsaved_change, unsaved_change_advice
+from blackstart.observe.hoststate.subjects.unsaved_changes import (
+    describe_unsaved_change,
+    unsaved_change_advice,
+)
 
 _PROGRAMS = {"permissions": ("chmod", "chown", "chgrp", "setfacl"), "link": ("ln",)}
 """The programs with which a boot script can repeat each kind of change."""

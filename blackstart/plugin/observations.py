@@ -18,7 +18,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Unproven
 from blackstart.model.results.finding import is_critical_failure
 from blackstart.observe.collect.snapshots import find_silent_endpoints
-from blackstart.observe.hoststate.machines import completed_network
+from blackstart.observe.hoststate.behaviour.site_addresses import completed_network
 from blackstart.plugin.census import BOOT_WAIT, BootWait
 from blackstart.plugin.fact_fixtures import CLUSTER_VIEWS, HOST_STATES, SERVICE_FINDINGS
 from blackstart.plugin.verify import report_step

@@ -12,7 +12,7 @@ from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.read import PAUSE_S
 from blackstart.observe.hoststate.readers import reader_for
 from tests.support.hosts.reboot_recordings import save

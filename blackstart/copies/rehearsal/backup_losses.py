@@ -22,13 +22,13 @@ from blackstart.observe.hoststate.assessment import (
 )
 from blackstart.observe.hoststate.behaviour import connections
 from blackstart.observe.hoststate.behaviour.blame import blame
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import (
     RecoveryPendingReason,
     StateRegression,
     join_first_names,
 )
-from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.losses.grouping import owner_of
+from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
 from blackstart.predict.upgrades.job_log import NO_NETWORK

@@ -17,8 +17,8 @@ from blackstart.errors import DriverError
 from blackstart.linux import resolvers
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
-from blackstart.observe.hoststate.comparison import rules_for
-from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.changes_builder import rules_for
+from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
 from blackstart.observe.hoststate.recovery import (

@@ -33,12 +33,20 @@ from blackstart.copies.twin.loss import (
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate import assessment
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess, services_of
-from blackstart.observe.hoststate.categories import category_of, known_categories, parts_with
-from blackstart.observe.hoststate.causes import RegressionCauseGroup, group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import rules_for
+from blackstart.observe.hoststate.changes_builder import rules_for
+from blackstart.observe.hoststate.losses.grouping import (
+    RegressionCauseGroup,
+    group_by_cause,
+    owner_of,
+)
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import HostStateTopicFlag, HostStateTopicGroup
+from blackstart.observe.hoststate.subject_base import HostStateTopicFlag, HostStateTopicGroup
+from blackstart.observe.hoststate.subjects.categories import (
+    category_of,
+    known_categories,
+    parts_with,
+)
 from blackstart.observe.hoststate.tolerances import path_of
 
 CHECKS: Mapping[HostStateTopicGroup, str] = {

@@ -11,7 +11,7 @@ from blackstart.copies.twin.console import TwinConsole
 from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
-from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.losses.logs import best_line
 
 _RELEVANT = {
     LOGIN: re.compile(r"ssh|nftables|firewall|ufw|iptables", re.IGNORECASE),

@@ -12,7 +12,7 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.outages import TimedHostRead, has_open_outage, time_fault
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s

@@ -17,7 +17,7 @@ from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.service_units import MAAS_DEB_UNITS, MAAS_SNAP
-from blackstart.observe.hoststate.logs import best_line, clean_lines, messages
+from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, messages
 from blackstart.pace import paced
 
 SNAP_START_S = paced(20.0)

@@ -17,7 +17,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, RecoveryItemResult, assess
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.dns_losses import (
     DnsRegression,
@@ -28,7 +28,7 @@ from blackstart.observe.hoststate.dns_losses import (
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
 from blackstart.observe.hoststate.lockout import explain_lockout
-from blackstart.observe.hoststate.logs import edited_access_files
+from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.startup.lost_races import with_lost_races

@@ -15,12 +15,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
 from blackstart.observe.hoststate.behaviour.blame import has_only_default_ports
-from blackstart.observe.hoststate.causes import (
-    RegressionCauseGroup,
-    group_by_cause,
-    owner_of,
-    repeats_loss,
-)
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
     PROCESS_PARTS,
@@ -30,10 +24,16 @@ from blackstart.observe.hoststate.changes import (
     StateRegression,
     join_first_names,
 )
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
-from blackstart.observe.hoststate.logs import explain, relevant_lines, with_error_text
+from blackstart.observe.hoststate.losses.grouping import (
+    RegressionCauseGroup,
+    group_by_cause,
+    owner_of,
+    repeats_loss,
+)
+from blackstart.observe.hoststate.losses.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.prior_failures import prior_failures
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items

@@ -11,8 +11,10 @@ from typing import Any
 
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, StateComparisonOptions
-from blackstart.observe.hoststate.forwarders import compare_forwarders
+from blackstart.observe.hoststate.changes_builder import (
+    HostStateChangesBuilder,
+    StateComparisonOptions,
+)
 from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of
 from blackstart.observe.hoststate.guests.compare import compare_guests
 from blackstart.observe.hoststate.guests.resources import drop_guest_resources
@@ -27,10 +29,11 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.offline import excuse_expected_losses
 from blackstart.observe.hoststate.storage.readers import compare_share_readers
-from blackstart.observe.hoststate.subject import HostStateTopic
+from blackstart.observe.hoststate.subject_base import HostStateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import compare_clusters
 from blackstart.observe.hoststate.subjects.custom import custom_subject
+from blackstart.observe.hoststate.subjects.forwarders import compare_forwarders
 from blackstart.observe.hoststate.subjects.previous_boot import check_interrupted_jobs
 
 __all__ = [

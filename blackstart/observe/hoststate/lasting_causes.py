@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterable, Iterator
 
 from blackstart.observe.hoststate.behaviour.blame import upstream_servers
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 
 IPV4 = re.compile(r"\d+\.\d+\.\d+\.\d+")

@@ -12,9 +12,9 @@ from blackstart.model.repairs.starts import withhold_start
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.volumes import EMPTY
 from blackstart.observe.hoststate.behaviour.blame import peers_of
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import PROCESS_PARTS, LostNeed, StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
 from blackstart.observe.hoststate.service_fixes import system_units
 

@@ -16,7 +16,6 @@ from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.client_targets import is_site_name
 from blackstart.observe.hoststate.behaviour.blame import question_of, upstream_servers
 from blackstart.observe.hoststate.behaviour.connections import is_remote
-from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import (
     PROCESS_PARTS,
     SERVED_PARTS,
@@ -24,8 +23,9 @@ from blackstart.observe.hoststate.changes import (
     StateRegression,
     join_first_names,
 )
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, OfflineScope
 from blackstart.observe.hoststate.clients.model import NAMES
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, OfflineScope
+from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, SERVER_ERROR
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.errors import new_errors
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
+from blackstart.observe.hoststate.losses.grouping import owner_of
 
 
 def with_onsets(result: RecoveryAssessment, fault: FaultWindow | None) -> RecoveryAssessment:

@@ -20,11 +20,11 @@ from typing import NamedTuple
 
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
+from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped

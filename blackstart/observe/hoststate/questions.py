@@ -8,18 +8,18 @@ from blackstart.model.results.questions import RESOLVER, UnrecoveredItem, Verdic
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.client_plan import HOST
-from blackstart.observe.hoststate.categories import category_of
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.clients import model as clients
 from blackstart.observe.hoststate.clients.site import compared_lookups, site_resolvers
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
-from blackstart.observe.hoststate.comparison import display_name
 from blackstart.observe.hoststate.guests.compare import guests_of
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import HostStateTopicGroup
+from blackstart.observe.hoststate.subject_base import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.answers import proves_resolution
+from blackstart.observe.hoststate.subjects.categories import category_of
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _BY_CATEGORY = {

@@ -31,7 +31,7 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.outside import ExternalHostConnector
 from blackstart.observe.hoststate.remote import NO_PYTHON
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     UnreadableHostStateError,
@@ -44,8 +44,8 @@ from blackstart.observe.hoststate.subjects.custom import custom_subject
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.previous_boot import EDITED, killed_section
 from blackstart.observe.hoststate.subjects.units import lacks_systemd, section_without_idle_units
+from blackstart.observe.hoststate.subjects.unsaved_changes import parse_unsaved_changes
 from blackstart.observe.hoststate.subjects.workloads import needs_probe
-from blackstart.observe.hoststate.unsaved import parse_unsaved_changes
 from blackstart.pace import paced, timeout_factor
 from blackstart.runtime.redaction import mask_and_shorten
 from blackstart.secrets import resolve_path

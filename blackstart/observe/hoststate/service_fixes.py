@@ -17,7 +17,7 @@ from blackstart.model.repairs.units import (
     unmask_units,
 )
 from blackstart.model.results.fixes import Fix, chain
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, SystemdUnit
 
 _IMMINENT_S = 60

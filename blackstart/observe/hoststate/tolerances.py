@@ -8,9 +8,9 @@ from fnmatch import fnmatchcase
 
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import tolerance_covers
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.boot import NOT_BOOTED
+from blackstart.observe.hoststate.losses.grouping import owner_of
 
 
 def path_of(host: str, problem: StateRegression) -> str:

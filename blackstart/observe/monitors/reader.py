@@ -15,8 +15,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
+from blackstart.observe.hoststate.behaviour.site_addresses import site_map
 from blackstart.observe.hoststate.cluster_states import states_by_machine
-from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState, StateReadError
 from blackstart.observe.hoststate.remote import RemoteAgentRunner
 from blackstart.observe.monitors import alertmanager, prometheus, uptime_kuma

@@ -16,7 +16,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import assess_in_place
 from blackstart.observe.hoststate.cluster_states import survey_clusters
-from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, READ_S, HostStateReader
 from blackstart.observe.hoststate.readers import guest_readers, host_readers

@@ -13,7 +13,7 @@ from blackstart.model.faults.parameters import PROTOCOLS, UNITS
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.reports.survival.machines import CONTAINER, GUEST, ObservedMachine
 from blackstart.reports.survival.model import MEMORY, OOM_KILL, ServiceId

@@ -14,7 +14,7 @@ from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.offline import OfflineLoss
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.reports.drill.previous_times import fault_took_effect, recovery_times_of
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.survival.affected import FaultScope

@@ -10,8 +10,8 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.ages import format_age
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.losses import local_time
 from blackstart.verify.verification.previous_boot import CurrentBoot

@@ -15,9 +15,9 @@ from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision,
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.verify.verification.observation import came_back_finding

@@ -15,8 +15,8 @@ from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_w
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
+from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.cluster_states import survey_clusters
-from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.waiting import LoginLost, longest_wait_s

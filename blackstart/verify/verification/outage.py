@@ -23,8 +23,8 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.clusters.quorum import QuorumWaitStatus, find_quorum_wait
+from blackstart.observe.hoststate.behaviour.site_addresses import site_map
 from blackstart.observe.hoststate.clients.site import site_resolvers
-from blackstart.observe.hoststate.machines import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.stored_states import StoredHostRecord

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, SystemdState
 
 _RESTARTED_AT_BOOT = ("always", "unless-stopped")

@@ -16,12 +16,12 @@ from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import (
+from blackstart.observe.hoststate.changes_builder import (
     HostStateChangesBuilder,
     StateComparisonOptions,
     rules_for,
 )
+from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S, HostStateReader
 from blackstart.observe.hoststate.tolerances import path_of

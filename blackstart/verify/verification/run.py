@@ -43,7 +43,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot, VerifyResult
 from blackstart.model.site.census import with_census_additions
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.machines import site_map
+from blackstart.observe.hoststate.behaviour.site_addresses import site_map
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.clients import clients_of
 from blackstart.predict.forecast.collect import hosts_that_boot

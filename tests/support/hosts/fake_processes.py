@@ -10,7 +10,7 @@ from blackstart.observe.hoststate.agent import request_plan as asking
 from blackstart.observe.hoststate.agent import services
 from blackstart.observe.hoststate.agent.containers import _describe
 from blackstart.observe.hoststate.agent.processes import HostProcess, ListeningSocket
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.answers import ANSWERS
 from tests.support.agent.fake_host import agent_request
 from tests.support.states.host_states import state

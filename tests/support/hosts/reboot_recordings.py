@@ -11,7 +11,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.runtime.redaction import mask_log_line, without_secrets
 from tests.support.paths import ROOT
 

@@ -2,8 +2,8 @@
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units
 

@@ -3,7 +3,7 @@
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.storage.health import SECTION
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.kubernetes.probe import api, main, node
 from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import (

@@ -12,7 +12,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from tests.support.common.matchers import Ending
 from tests.support.states.host_states import state
 

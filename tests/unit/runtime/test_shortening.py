@@ -13,7 +13,7 @@ from blackstart.errors import Rejected, UsageError
 from blackstart.loader.document import format_value_for_error
 from blackstart.observe.discover.endpoints import parse_ssh_destination
 from blackstart.observe.hoststate.agent.behaviour_logs import summarise
-from blackstart.observe.hoststate.logs import clean_lines
+from blackstart.observe.hoststate.losses.logs import clean_lines
 from blackstart.predict.upgrades.jobs import SHELL
 from blackstart.reports.reasons import shorten_reason
 from blackstart.runtime.redaction import drop_partial_line, mask, mask_and_shorten, register_secret

@@ -42,10 +42,10 @@ from blackstart.copies.twin.screen import printable
 from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate import logs
 from blackstart.observe.hoststate.agent.jobs import READ_HANGS, TIMED_OUT
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
-from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.losses import logs
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
 

@@ -25,8 +25,8 @@ from blackstart.copies.twin.loss import (
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.behaviour.blame import question_of
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState, MountedFilesystemState
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, MISSING_CONTENT, SERVER_ERROR
 

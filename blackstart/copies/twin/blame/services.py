@@ -15,8 +15,8 @@ from typing import Any
 from blackstart.copies.twin.blame.missing_resources import servers_behind, upstream_sockets
 from blackstart.drivers import sections
 from blackstart.linux.systemd import parse_blocks
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 
 SH = sections.ShellScriptFile(__file__)

@@ -18,7 +18,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.ssh.connection import ConnectTimeout
 from blackstart.errors import DriverError, TimedOut, Unproven
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
-from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.predict.upgrades import job_log
 from blackstart.runtime.echoes import without_excerpts
 

@@ -35,7 +35,7 @@ from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.errors import DriverError, Unproven
 from blackstart.model.hosts.races import NETWORK, RaceTestResult
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.logs import read_logs
+from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.startup.timeline import BootTimeline, read_timeline
 
 BOOT_KIND = "race"

@@ -29,7 +29,7 @@ from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S
 from blackstart.observe.hoststate.readers import reader_for
-from blackstart.observe.hoststate.subject import lines_with_tag
+from blackstart.observe.hoststate.subject_base import lines_with_tag
 
 _EXTRAS = (sections.shell_section("extras", 30, sections.ShellScriptFile(__file__)("extras")),)
 NO_LOGIN = "the inventory has no ssh login for it"

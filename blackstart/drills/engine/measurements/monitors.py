@@ -19,7 +19,7 @@ from blackstart.model.outages.impact import impact
 from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.text import join_with_and
-from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
 from blackstart.observe.monitors.baseline import MonitoringBaseline, take_baseline
 from blackstart.observe.monitors.compare import HostRegression, OutageTimes

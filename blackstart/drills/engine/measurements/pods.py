@@ -12,7 +12,7 @@ from blackstart.drills.engine.floating_addresses import FloatingAddressRequest
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.model.outages.samples import ProbeSeries
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.probes.jump import BlockingProbe

@@ -10,7 +10,7 @@ from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
 from blackstart.drills.faults.base import FaultReversibility
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import RESOLVERS_STEP, STEP, HostOutages
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 
 
 @dataclass

@@ -35,8 +35,8 @@ from blackstart.model.hosts.service_units import (
 )
 from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.logs import read_failure_reason
-from blackstart.observe.hoststate.subject import journal_command
+from blackstart.observe.hoststate.losses.logs import read_failure_reason
+from blackstart.observe.hoststate.subject_base import journal_command
 from blackstart.pace import paced
 
 IDLE_S = paced(30.0)

@@ -11,7 +11,7 @@ from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import START_RECORDS
-from blackstart.observe.hoststate.logs import best_line, clean_lines, read_failure_reason
+from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, read_failure_reason
 from blackstart.pace import paced
 
 READ_TIMEOUT_S = paced(30.0)

@@ -32,7 +32,7 @@ from blackstart.observe.collect.host.hooks import (
 )
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines, derive_fact
 from blackstart.observe.collect.host.units import read_units
-from blackstart.observe.hoststate.subject import HostScriptOutput, lines_with_tag
+from blackstart.observe.hoststate.subject_base import HostScriptOutput, lines_with_tag
 from blackstart.observe.hoststate.subjects import kernel_settings
 
 KEY_LENGTH = 8

@@ -21,7 +21,7 @@ from blackstart.observe.hoststate.behaviour.signs import (
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
 _SESSION_PORTS = frozenset({1883, 8883, 5671, 5672, 4222, 5222, 5223, 6667, 6697, 3493, 61613})

@@ -10,7 +10,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceRuntimeResource,
     WriteCallCount,
 )
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 MOST_ERRORS = 400

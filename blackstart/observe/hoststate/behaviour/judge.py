@@ -32,7 +32,7 @@ from blackstart.observe.hoststate.behaviour.signs import (
 )
 from blackstart.observe.hoststate.behaviour.silence import silence_signs
 from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import YOUNG_S
 
 PART = "behaviour"

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.model import StateReadError
-from blackstart.observe.hoststate.subject import HostScriptOutput, UnreadableHostStateError
+from blackstart.observe.hoststate.subject_base import HostScriptOutput, UnreadableHostStateError
 from blackstart.runtime.echoes import without_excerpts
 
 _OUTSIDE_S = 0.7

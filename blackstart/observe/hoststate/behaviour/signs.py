@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceBehaviour,
     ServiceRuntimeResource,
 )
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ListeningPort
 
 START_S = 60

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import GATEWAY
 from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.model import (
     ClientConnectivity,
     HostConnectivityState,
@@ -21,7 +22,6 @@ from blackstart.observe.hoststate.clients.model import (
 )
 from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.site import is_on_host
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 

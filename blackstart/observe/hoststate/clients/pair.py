@@ -15,6 +15,7 @@ from blackstart.model.firewall.rules import DROP, FirewallPacket, ruleset_verdic
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import INTERNET
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.model import (
     PART,
     ClientConnectivity,
@@ -22,7 +23,6 @@ from blackstart.observe.hoststate.clients.model import (
     KernelRoute,
 )
 from blackstart.observe.hoststate.clients.site import is_on_host, is_site_address
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
 _MAGIC_DNS = "100.100.100.100"

@@ -9,8 +9,8 @@ from blackstart.linux.networks import is_loopback
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.client_setup import DAEMON_JSON
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 
 LIST_RULES = "nft list ruleset; iptables-save"

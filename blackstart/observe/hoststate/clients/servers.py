@@ -11,10 +11,10 @@ from ipaddress import ip_interface
 from blackstart.linux.networks import ENGINE_BRIDGE, TRANSIENT_INTERFACE, TUNNEL
 from blackstart.model.hosts.service_units import MAAS_CONTROLLERS
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.model import PART, SERVER, SocketBinding
 from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState
 
 MAX_SIDE_NETWORKS = 4

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.guests.boot import compare_boot
 from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process

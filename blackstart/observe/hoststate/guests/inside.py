@@ -7,12 +7,12 @@ from collections.abc import Callable
 from blackstart.model.network.address_map import ServerRole
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
-from blackstart.observe.hoststate.logs import explain
+from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
+from blackstart.observe.hoststate.losses.logs import explain
 from blackstart.observe.hoststate.model import (
     HostState,
     StateReadErrorKind,

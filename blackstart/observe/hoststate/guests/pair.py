@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.guests.commands import on_its_node
 from blackstart.observe.hoststate.guests.model import GuestState
 

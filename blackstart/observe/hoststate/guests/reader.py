@@ -14,7 +14,6 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate import remote
-from blackstart.observe.hoststate.causes import group_by_cause, owner_of
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
@@ -25,7 +24,8 @@ from blackstart.observe.hoststate.guests.screenshots import (
     with_screen,
 )
 from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
-from blackstart.observe.hoststate.logs import clean, read_logs
+from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
+from blackstart.observe.hoststate.losses.logs import clean, read_logs
 from blackstart.observe.hoststate.model import (
     HostState,
     StateReadError,

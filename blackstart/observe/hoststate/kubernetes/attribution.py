@@ -14,7 +14,7 @@ from pathlib import PurePosixPath
 
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.entry_points import POD_NETWORK
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState, is_platform
 from blackstart.observe.hoststate.kubernetes.reader import DELETED

@@ -11,8 +11,8 @@ from blackstart.model.hosts.races import DependencyKind, ObservedDependency
 from blackstart.model.site.hosting import node_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.connections import is_remote
-from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.machines import site_map
+from blackstart.observe.hoststate.behaviour.site_addresses import site_map
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.dependencies import (
     dependencies_of,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import SystemdUnit
-from blackstart.observe.hoststate.subject import status_command
+from blackstart.observe.hoststate.subject_base import status_command
 
 
 def add_failed_automount(comparison: HostStateChangesBuilder, name: str, unit: SystemdUnit) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.health import READ_ONLY
 from blackstart.observe.hoststate.storage.repair import repair_advice

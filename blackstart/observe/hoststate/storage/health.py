@@ -16,7 +16,7 @@ from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.mounts import MountInfoEntry
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.model import Ext4Errors
-from blackstart.observe.hoststate.subject import Lines, lines_with_tag
+from blackstart.observe.hoststate.subject_base import Lines, lines_with_tag
 from blackstart.pace import paced_seconds
 
 ABORTED = "the kernel has aborted its journal"

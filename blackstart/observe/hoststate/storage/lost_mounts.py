@@ -6,7 +6,7 @@ from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import HostState, StrayFiles
 from blackstart.observe.hoststate.service_fixes import system_units
 from blackstart.observe.hoststate.storage.users import users_of

@@ -15,10 +15,10 @@ from blackstart.linux.networks import TRANSIENT_INTERFACE as TRANSIENT_INTERFACE
 from blackstart.model.network.routes import RoutingEntry, parse_route, parse_rule
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.clusters.kinds.bond import INTERFACES
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.routing_fixes import address_fix, route_fix
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import AddressInterfaceInfo
-from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup, Lines
+from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup, Lines
 
 IPV6_DEFAULT = "default (IPv6)"
 SECONDARY = "secondary"

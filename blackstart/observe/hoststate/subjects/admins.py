@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

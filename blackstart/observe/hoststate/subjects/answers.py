@@ -17,7 +17,8 @@ from blackstart.linux.dns_zones import is_stock_name
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.behaviour.supervised import describe_server
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import (
     HostState,
     ServerCertificate,
@@ -25,7 +26,7 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,
@@ -36,7 +37,6 @@ from blackstart.observe.hoststate.subjects.dynamic_names import (
     may_be_updated,
 )
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
-from blackstart.observe.hoststate.supervised import describe_server
 
 FROM_OUTSIDE = " from the network"
 """Ends the id of a question that this computer sends."""

@@ -7,9 +7,9 @@ from blackstart.observe.hoststate.behaviour.judge import PART, judge_services
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

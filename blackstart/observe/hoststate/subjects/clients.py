@@ -11,6 +11,7 @@ from functools import partial
 from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
 from blackstart.observe.hoststate.clients.isolation import is_configurable_in_copy, restrict_to_copy
 from blackstart.observe.hoststate.clients.model import NAMES, PART, HostConnectivityState
@@ -22,12 +23,11 @@ from blackstart.observe.hoststate.clients.paths import (
     compare_paths,
 )
 from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     NOT_READ,
     StateReadError,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,

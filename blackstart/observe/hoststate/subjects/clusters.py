@@ -16,9 +16,9 @@ from blackstart.observe.clusters.rules import ClusterProblem
 from blackstart.observe.clusters.script import cluster_sections, parse_view
 from blackstart.observe.clusters.software import unjudged_software
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,

@@ -15,7 +15,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
     LOOP,
@@ -23,7 +23,7 @@ from blackstart.observe.hoststate.model import (
     HostState,
     RunningContainer,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

@@ -6,8 +6,8 @@ import hashlib
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import shell_section
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.subject import HostScriptOutput, HostStateTopic
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject_base import HostScriptOutput, HostStateTopic
 from blackstart.runtime.redaction import mask
 
 MOST_ITEMS = 1000

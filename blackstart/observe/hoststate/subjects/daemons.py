@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.observe.hoststate.boot_jobs import programs_of_jobs
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ResourceServedByDaemon
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
+from blackstart.observe.hoststate.subjects.boot_jobs import programs_of_jobs
 
 
 def _compare_daemons(

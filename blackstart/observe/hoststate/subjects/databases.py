@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
-from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup
+from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 LEAST_KEYS = 5

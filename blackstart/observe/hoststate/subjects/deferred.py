@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping
 from blackstart.linux.mounts import is_remote
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ScheduledJobFiles
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

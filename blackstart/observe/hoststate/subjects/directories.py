@@ -11,12 +11,12 @@ from blackstart.linux.mounts import is_remote
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import ServiceDirectoryState
 from blackstart.observe.hoststate.service_fixes import restart_fix
 from blackstart.observe.hoststate.storage.repair import rebind_advice, remount_advice
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicGroup,

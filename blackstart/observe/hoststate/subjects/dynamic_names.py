@@ -6,10 +6,10 @@ from collections.abc import Mapping
 
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.dns_bind import MAAS
+from blackstart.observe.hoststate.behaviour.supervised import describe_server
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ServiceProbeExchange
-from blackstart.observe.hoststate.supervised import describe_server
 
 MIN_NAMES_FOR_LOSS = 3
 """The size from which the absence of a zone's whole sample is no coincidence."""

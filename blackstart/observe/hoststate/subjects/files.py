@@ -10,11 +10,11 @@ from blackstart.drivers.sections import (
     shell_section,
 )
 from blackstart.observe.hoststate.changes import OFFERED, SET_ASIDE
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicGroup,
     Lines,

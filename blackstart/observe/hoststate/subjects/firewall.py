@@ -26,9 +26,9 @@ from blackstart.model.firewall.connections import (
 from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
 from blackstart.model.firewall.rules import ACCEPT, DROP, FirewallPacket, ruleset_verdicts
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import FirewallState, HostState
-from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup
+from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.firewall_engines import (

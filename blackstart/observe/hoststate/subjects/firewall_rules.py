@@ -10,7 +10,7 @@ from typing import Any
 
 from blackstart.model.firewall.nft import TERSE
 from blackstart.observe.hoststate.model import FirewallState
-from blackstart.observe.hoststate.subject import Lines, lines_with_tag
+from blackstart.observe.hoststate.subject_base import Lines, lines_with_tag
 
 NAT = re.compile(r"(?i)\b(masquerade|snat|dnat|redirect)\b")
 MOST_ELEMENTS = 200

@@ -6,7 +6,7 @@ import re
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
-from blackstart.observe.hoststate.subject import HostStateTopic, HostStateTopicGroup, Lines
+from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup, Lines
 
 _SH = ShellScriptFile(__file__)
 

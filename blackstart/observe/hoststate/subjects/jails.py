@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from blackstart.drivers.sections import only_if_installed, program_section
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicGroup,

@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
 from blackstart.model.firewall.listing import filters_input
 from blackstart.model.repairs.sysctl import persist_sysctl_fix
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

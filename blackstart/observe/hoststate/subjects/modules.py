@@ -10,14 +10,14 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import version_series
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     HostState,
     KernelModule,
     KernelModules,
     module_name,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicGroup,
     Lines,

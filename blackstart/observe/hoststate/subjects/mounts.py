@@ -15,12 +15,12 @@ from blackstart.model.hosts.fstab import DISK
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage import health
 from blackstart.observe.hoststate.storage.failures import add_failures
 from blackstart.observe.hoststate.storage.lost_mounts import explain_lost_mount
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicGroup,

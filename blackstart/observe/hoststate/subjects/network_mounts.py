@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import NetworkMountState
 from blackstart.observe.hoststate.storage.repair import remount_advice
 from blackstart.observe.hoststate.storage.users import users_of
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,

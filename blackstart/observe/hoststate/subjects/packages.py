@@ -12,11 +12,11 @@ from blackstart.drivers.sections import (
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     InstalledPackageState,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

@@ -13,9 +13,8 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.model.values.versions import version_sort_key
-from blackstart.observe.hoststate.boot_jobs import boot_job_advice, job_after_boot
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     RANDOM_PORTS,
     HostState,
@@ -23,13 +22,14 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
     SystemdState,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicGroup,
     Lines,
     lines_with_tag,
     status_command,
 )
+from blackstart.observe.hoststate.subjects.boot_jobs import boot_job_advice, job_after_boot
 from blackstart.observe.hoststate.subjects.units import should_stay_active, starts_only_masked_units
 
 _SH = ShellScriptFile(__file__)

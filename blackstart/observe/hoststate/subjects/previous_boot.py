@@ -18,8 +18,8 @@ from blackstart.drivers.sections import (
 )
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder, display_name
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,

@@ -10,7 +10,7 @@ from math import ceil
 from statistics import median_high
 
 from blackstart.observe.hoststate.changes import LONGEST_DUE_S
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import LOOP, YOUNG_S, HostState
 
 SLOWEST_LOOP_S = 900

@@ -8,11 +8,11 @@ from blackstart.drivers.sections import (
 )
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import kernel_key
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     OsVersion,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,

@@ -31,7 +31,7 @@ from blackstart.model.repairs.units import (
 )
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     LONGEST_BOOT_S,
     LOOP,
@@ -43,7 +43,7 @@ from blackstart.observe.hoststate.storage.automounts import (
     add_failed_automount,
     is_retried_on_access,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,
@@ -61,7 +61,7 @@ from blackstart.observe.hoststate.subjects.restarts import (
     restart_gaps,
     uptime_s,
 )
-from blackstart.observe.hoststate.timer_jobs import add_failed_job
+from blackstart.observe.hoststate.subjects.timer_jobs import add_failed_job
 
 _SH = ShellScriptFile(__file__)
 _PROPERTIES = (

@@ -12,14 +12,14 @@ from blackstart.model.repairs.workloads import uncordon_node
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.model import (
     KubernetesNodeState,
     KubernetesState,
     KubernetesWorkload,
     Pod,
 )
-from blackstart.observe.hoststate.subject import (
+from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,

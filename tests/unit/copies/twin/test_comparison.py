@@ -7,7 +7,7 @@ import pytest
 from blackstart.copies.twin.blame import examiner as causes
 from blackstart.copies.twin.loss import CONTAINERS, MODULES, MOUNTS, NETWORK, PORTS, UNITS
 from blackstart.model.hosts.units import mount_unit
-from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,

@@ -13,7 +13,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import Unproven
 from blackstart.observe.hoststate.model import MountedFilesystemState
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.copies import twin_host
 

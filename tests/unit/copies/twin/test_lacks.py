@@ -24,7 +24,6 @@ from blackstart.copies.twin.loss import (
     UNITS,
     TwinRegression,
 )
-from blackstart.observe.hoststate.categories import category_of
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,
@@ -36,6 +35,7 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeRequest,
 )
 from blackstart.observe.hoststate.read import RUNNING as RUNNING_PARTS
+from blackstart.observe.hoststate.subjects.categories import category_of
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import server, site
 from tests.support.copies.twin_losses import NFS, Twin, losses

@@ -6,7 +6,7 @@ from blackstart.model.network.address_map import address_map, interface_entries
 from blackstart.model.snapshots.cluster import ClusterMemberHealth
 from blackstart.observe.clusters.compare import describe_redundancy
 from blackstart.observe.clusters.merge import locate
-from blackstart.observe.hoststate.machines import completed_network, site_map
+from blackstart.observe.hoststate.behaviour.site_addresses import completed_network, site_map
 from tests.support.sites.appliance import ADDRESS, MAC, NEIGHBOUR, RESOLVER, two_nodes, with_pihole
 from tests.support.states.cluster_views import cluster, member
 from tests.support.states.hypervisor_states import BOOTED, node, vm

@@ -90,7 +90,7 @@ FROM_PROGRAMS = {
         "dpkg-query -S": "diversion local",
         "dnf and rpm": "gpg-pubkey install kernel kmod-",
     },
-    "observe/hoststate/logs.py": {"journalctl": "systemd"},
+    "observe/hoststate/losses/logs.py": {"journalctl": "systemd"},
     "observe/hoststate/subjects/firewall.py": {"nft list ruleset": "accept"},
     "observe/hoststate/subjects/firewall_rules.py": {
         "ipset save": "create",

@@ -6,8 +6,8 @@ from blackstart.linux.mounts import MountInfoEntry
 from blackstart.linux.systemd import parse_properties
 from blackstart.observe.hoststate.agent import crontabs, deferred
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
     ScheduledJobFiles,

@@ -10,7 +10,7 @@ from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
-from blackstart.observe.hoststate.logs import messages
+from blackstart.observe.hoststate.losses.logs import messages
 from blackstart.observe.hoststate.model import (
     ContainerState,
     FailedCheck,

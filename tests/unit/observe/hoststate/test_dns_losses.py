@@ -6,6 +6,7 @@ import pytest
 
 from blackstart.drills.invariants.came_back import HostStatesAroundFault, judge_hosts
 from blackstart.model.results.verdict import Verdict
+from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.clients.model import (
     ClientConnectivity,
     DnsResolverSettings,
@@ -13,7 +14,6 @@ from blackstart.observe.hoststate.clients.model import (
     NameLookupResult,
 )
 from blackstart.observe.hoststate.dns_losses import dns_losses
-from blackstart.observe.hoststate.machines import site_peers
 from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.verify.verification.losses import loss_findings

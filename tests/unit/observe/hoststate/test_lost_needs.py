@@ -15,7 +15,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     OutgoingConnection,
     ServiceBehaviour,
 )
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.diagnosis import with_diagnoses
 from blackstart.observe.hoststate.model import (
     ContainerState,

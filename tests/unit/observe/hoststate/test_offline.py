@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.model.faults.internet_cut import ALWAYS_LOCAL, InternetCut
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import OfflineScope, StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import OfflineScope, StateComparisonOptions
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,

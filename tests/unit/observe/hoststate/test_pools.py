@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.agent import pools
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, is_asleep
 from blackstart.observe.hoststate.compare import compare
 from blackstart.observe.hoststate.model import SystemdState, SystemdUnit
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS as MOUNTS_SUBJECT
 from tests.support.states.host_states import state
 

@@ -28,7 +28,7 @@ REPORTING_CALLS = {
     *("add_loss", "add_missing", "add_restart_loop", "add_warning", "add_unless_maintained"),
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
-PLUMBING = ("comparison:", "diagnosis:_diagnosis_of")
+PLUMBING = ("changes_builder:", "diagnosis:_diagnosis_of")
 REPORTS = 149
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 

@@ -12,7 +12,7 @@ from blackstart.observe.hoststate.agent import permissions, unsaved
 from blackstart.observe.hoststate.agent.accounts import ProcessCredentials
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.unsaved import parse_unsaved_changes
+from blackstart.observe.hoststate.subjects.unsaved_changes import parse_unsaved_changes
 
 SOCKET_UNIT = {"SocketMode": "0660", "SocketUser": "", "SocketGroup": "4998"}
 

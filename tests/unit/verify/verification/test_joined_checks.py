@@ -10,7 +10,7 @@ from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
-from blackstart.observe.hoststate.logs import best_line
+from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.model import DatabaseServer, FailedCheck
 from blackstart.verify.verification.boot_summary import judge_boot
 from blackstart.verify.verification.losses import without_repairs

@@ -5,8 +5,8 @@ import pytest
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import unknown_fact
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.model import ContainerState, OsVersion
 from blackstart.observe.hoststate.tolerances import path_of

@@ -20,10 +20,10 @@ from blackstart.model.site.inventory import Tolerance
 from blackstart.model.site.tolerances import OFFLINE_PREFIX
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.logs import with_new_error
+from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.losses.grouping import owner_of
+from blackstart.observe.hoststate.losses.logs import with_new_error
 from blackstart.observe.hoststate.offline import EXPECTED, EXPECTED_REQUEST
 
 NO_RETRY = ", and does not retry"

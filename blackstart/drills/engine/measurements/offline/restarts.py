@@ -21,9 +21,9 @@ from blackstart.observe.hoststate.assessment import (
     RecoveryAssessment,
     services_of,
 )
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import PROCESS_PARTS
 from blackstart.observe.hoststate.down_services import has_standby, needs_restart
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.service_fixes import restart_fix
 from blackstart.observe.services.choice import is_excluded
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable

@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.clients.model import (
 )
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.compare import compare
-from blackstart.observe.hoststate.logs import explain
+from blackstart.observe.hoststate.losses.logs import explain
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     FirewallState,

@@ -9,12 +9,12 @@ from blackstart.observe.hoststate.agent import request_plan
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.blame import _mentions_dns_name
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
-from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.logs import relevant_lines
+from blackstart.observe.hoststate.losses.grouping import group_by_cause
+from blackstart.observe.hoststate.losses.logs import relevant_lines
 from blackstart.observe.hoststate.model import ServiceProbeExchange
 from blackstart.observe.hoststate.subjects.packages import SNAPS
 from tests.support.hosts.fake_processes import Program, read_host

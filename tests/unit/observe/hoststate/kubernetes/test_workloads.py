@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     HostState,
     MountedFilesystemState,

@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.onsets import with_onsets

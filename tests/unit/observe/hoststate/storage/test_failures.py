@@ -6,11 +6,11 @@ import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.comparison import StateComparisonOptions
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.storage.health import SECTION
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.behaviour_states import holding, host, service
 from tests.support.states.file_system_errors import CLEAN, IMAGE, errors, read

@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.model import (
     NetworkMountState,
     ServiceDirectoryState,
 )
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.directories import DIRECTORIES, LEAST_BYTES
 from tests.support.common.matchers import Ending
 from tests.support.states.subject_cases import (

@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.model import (
     ResourceServedByDaemon,
     ServiceDirectoryState,
 )
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.custom import LONGEST_VALUE, custom_subject
 from blackstart.observe.hoststate.subjects.jails import JAILS
 from blackstart.observe.hoststate.subjects.previous_boot import KILLED, killed_section

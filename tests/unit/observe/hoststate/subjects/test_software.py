@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.model import (
     KernelModules,
     OsVersion,
 )
-from blackstart.observe.hoststate.subject import UnreadableHostStateError
+from blackstart.observe.hoststate.subject_base import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.files import FILES
 from blackstart.observe.hoststate.subjects.modules import MODULES
 from blackstart.observe.hoststate.subjects.packages import PACKAGES

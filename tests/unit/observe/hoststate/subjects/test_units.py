@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.subject import UnreadableHostStateError
+from blackstart.observe.hoststate.subject_base import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.units import UNITS, USER_UNITS, should_stay_active
 from tests.support.common.matchers import Ending

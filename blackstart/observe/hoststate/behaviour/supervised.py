@@ -6,7 +6,7 @@ from blackstart.observe.hoststate.agent.supervisors import is_supervisor
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import display_name
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     NOT_READ,
     StateReadError,

@@ -4,7 +4,7 @@ import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.previous_boot import EDIT_TIMES, EDITED
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units

@@ -19,7 +19,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
-from blackstart.observe.hoststate.subject import HostScriptOutput
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.containers import CONTAINERS
 from blackstart.observe.hoststate.subjects.units import USER_UNITS
 from tests.support.states.behaviour_states import judge, listening

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.causes import group_by_cause
 from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.losses.grouping import group_by_cause
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.addresses import (
     IPV6_DEFAULT,

@@ -21,13 +21,13 @@ from blackstart.observe.hoststate.behaviour.blame import (
     is_known,
     question_of,
 )
-from blackstart.observe.hoststate.causes import owner_of
+from blackstart.observe.hoststate.behaviour.supervised import daemon_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparison import display_name
-from blackstart.observe.hoststate.edits import edit_hint, file_stem
+from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.losses.edits import edit_hint, file_stem
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.packages import describe_refresh
-from blackstart.observe.hoststate.supervised import daemon_of
 from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
 from blackstart.runtime.redaction import mask_log_line
 

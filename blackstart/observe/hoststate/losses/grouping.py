@@ -14,12 +14,12 @@ from blackstart.observe.hoststate.behaviour.blame import (
     question_of,
     upstream_servers,
 )
+from blackstart.observe.hoststate.behaviour.supervised import daemon_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, StateRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.addresses import SECONDARY
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, FROM_OUTSIDE
 from blackstart.observe.hoststate.subjects.ports import owner_of_port
-from blackstart.observe.hoststate.supervised import daemon_of
 
 _CONTAINER_PARTS = ("containers", "podman")
 _OF_SERVICE = ("ports", "databases", "directories", "behaviour", "answers", "errors")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subject import HostStateTopicFlag, HostStateTopicGroup
+from blackstart.observe.hoststate.subject_base import HostStateTopicFlag, HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import PART as CLUSTERS
 

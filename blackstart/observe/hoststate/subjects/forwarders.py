@@ -12,10 +12,10 @@ from blackstart.model.repairs.maas import set_upstream_dns
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.dns_bind import MAAS
+from blackstart.observe.hoststate.behaviour.supervised import describe_server
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ServiceProbeExchange
-from blackstart.observe.hoststate.supervised import describe_server
 
 
 def compare_forwarders(comparison: HostStateChangesBuilder) -> None:

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 
 from blackstart.observe.hoststate.behaviour.blame import blame, question_of
-from blackstart.observe.hoststate.causes import owner_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
-from blackstart.observe.hoststate.comparison import HostStateChangesBuilder
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 
 _INTERFACE_FILES = "network/|netplan/|systemd/network/|NetworkManager/|dhcpcd|dhcp/dhclient"

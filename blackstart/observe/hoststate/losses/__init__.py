@@ -1,0 +1,1 @@
+"""Group losses, and find the log lines and edited files that explain them."""
