@@ -21,7 +21,7 @@ import results
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.kubernetes.probe import api, main
 from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import HostState

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.observe.hoststate.changes import HostStateChanges
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, HostStateReader
 from tests.support.machines.machine import Machine, machine

@@ -19,7 +19,13 @@ AREAS = {
         *_modules(
             "drills", "invariants/*", "engine/judging", "engine/settling", "engine/fault_proofs"
         ),
-        *_modules("observe/hoststate", "compare", "changes_builder", "assessment", "tolerances"),
+        *_modules(
+            "observe/hoststate",
+            "comparing/compare",
+            "changes_builder",
+            "assessment",
+            "comparing/tolerances",
+        ),
         *_modules("observe/hoststate", "recovery", "subjects/*"),
         *_modules("copies/twin", "judge", "comparison", "findings", "hosted"),
     ),

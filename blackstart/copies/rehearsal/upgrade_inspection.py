@@ -31,7 +31,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.docker import compose_inspect_script
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
-from blackstart.observe.hoststate.compare import without_variation
+from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, HostStateReader

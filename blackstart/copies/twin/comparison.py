@@ -35,6 +35,7 @@ from blackstart.observe.hoststate import assessment
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess, services_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import rules_for
+from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.losses.grouping import (
     RegressionCauseGroup,
     group_by_cause,
@@ -47,7 +48,6 @@ from blackstart.observe.hoststate.subjects.categories import (
     known_categories,
     parts_with,
 )
-from blackstart.observe.hoststate.tolerances import path_of
 
 CHECKS: Mapping[HostStateTopicGroup, str] = {
     HostStateTopicGroup.SYSTEM: UNITS,

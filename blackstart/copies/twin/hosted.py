@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.pair import PART
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
 
 
 def running_guests(state: HostState) -> dict[str, GuestState]:

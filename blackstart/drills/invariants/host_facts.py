@@ -11,7 +11,7 @@ from typing import Any
 from blackstart.model.snapshots import facts
 from blackstart.model.snapshots.differences import NOTHING, FactDifference
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     HostState,

@@ -25,7 +25,8 @@ from blackstart.observe.hoststate.changes import (
     join_first_names,
 )
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.losses.grouping import (
     RegressionCauseGroup,
@@ -39,7 +40,6 @@ from blackstart.observe.hoststate.prior_failures import prior_failures
 from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
-from blackstart.observe.hoststate.tolerances import find_tolerance, path_of
 
 EVIDENCE_LINES = 12
 _EXPLANATORY = ("edited", "edit_times", "killed", "programs", "snaps")

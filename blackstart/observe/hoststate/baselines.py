@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from blackstart.observe.hoststate.behaviour.history import ASPECTS
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour, ServiceRuntimeResource
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState
 
 _ONLY_IN_BASELINES = ("edited", "edit_times", "killed", "unsaved_changes", "varying")

@@ -35,6 +35,7 @@ from blackstart.observe.hoststate.assessment import (
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.check_evidence import predicts
+from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.guests.predicted import with_start_predictions
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.lasting_causes import IPV4, has_lasting_cause, moved_addresses
@@ -42,7 +43,6 @@ from blackstart.observe.hoststate.lockout import LOCKOUT_CHECKS
 from blackstart.observe.hoststate.losses.edits import without_edit_hint
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.losses.logs import best_line, read_logs
-from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
 from blackstart.observe.hoststate.predictions import UNSAVED_CHANGE_CHECKS, checks_predicting
 from blackstart.observe.hoststate.service_fixes import restart_fix, retry_fix, system_units

@@ -85,7 +85,7 @@ CAUSES = (
     _cause("units", "a timer without a first trigger", "subjects.units:_add_idle_timer",
            "timers_fire_after_a_boot"),
     _cause("units", "a unit that fails, or restarts in a loop",
-           "subjects.units:_check_unit_health compare:_add_restart_loops subjects.timer_jobs:add_failed_job",
+           "subjects.units:_check_unit_health comparing.compare:_add_restart_loops subjects.timer_jobs:add_failed_job",
            _CAN_START, _NEEDS_START),
     _cause("units", "a unit whose settings were edited", "subjects.units:_check_unit_health",
            "services_accept_their_settings no_unit_file_waits_for_a_reload", _VALID_EDIT),

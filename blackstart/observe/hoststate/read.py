@@ -21,7 +21,7 @@ from blackstart.observe.hoststate.agent.messages import AgentRequest, ClientsReq
 from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
 from blackstart.observe.hoststate.clients.paths import routed_networks
 from blackstart.observe.hoststate.clients.servers import side_addresses
-from blackstart.observe.hoststate.compare import without_variation
+from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, KubernetesReadResult
 from blackstart.observe.hoststate.model import (
     HostState,

@@ -13,7 +13,7 @@ from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.model.values.durations import format_duration_compact as duration
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.tolerances import find_tolerance
+from blackstart.observe.hoststate.comparing.tolerances import find_tolerance
 from blackstart.observe.monitors.baseline import (
     HealthyMonitorTarget,
     MonitoringBaseline,

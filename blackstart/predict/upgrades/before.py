@@ -14,7 +14,7 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import HostStateChanges
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades.rollback import (

@@ -14,9 +14,9 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import services_of
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.tracked_finding import RecordedRun, TrackedFinding
 

@@ -16,10 +16,10 @@ from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.verify.verification.observation import came_back_finding
 from blackstart.verify.verification.stored_states import PreRebootBaseline
 

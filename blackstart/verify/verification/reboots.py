@@ -24,7 +24,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import rules_for
-from blackstart.observe.hoststate.compare import without_variation
+from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.consequences import lost_subjects
 from blackstart.observe.hoststate.diagnosis import read_causes
 from blackstart.observe.hoststate.dns_losses import DnsRegression, dns_losses

@@ -21,10 +21,10 @@ from blackstart.observe.hoststate.changes_builder import (
     StateComparisonOptions,
     rules_for,
 )
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import READ_S, HostStateReader
-from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.observe.monitors.compare import works_now
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner

@@ -23,11 +23,11 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
+from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.guests.reader import guest_runner
-from blackstart.observe.hoststate.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.service_fixes import is_ordinary_in
 from blackstart.verify.verification.losses import path_of_key

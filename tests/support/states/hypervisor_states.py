@@ -1,6 +1,6 @@
 """Builders of hypervisor states. The counters are those of BusyBox guests under libvirt."""
 
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot

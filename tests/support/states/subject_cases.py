@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.model import (
     OsVersion,
     RunningContainer,

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.observe.collect.host.names import read_resolvers
 from blackstart.observe.collect.local_machine import _read_resolvers
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.subject_base import UnreadableHostStateError
 from blackstart.observe.hoststate.subjects.clients import NAME_SERVERS
 from tests.support.states.host_states import state

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from blackstart.copies.twin.upgrade.session import TwinSshSession
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import HostStateChanges, join_first_names
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.read import HostStateReader

@@ -24,7 +24,7 @@ from blackstart.copies.twin.upgrade.release import codename, switch_release
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.read import HostStateReader
 from blackstart.pace import paced
 from blackstart.predict.upgrades.model import PendingGuestUpgrade

@@ -14,7 +14,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate import remote
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope

@@ -23,7 +23,7 @@ from blackstart.errors import Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.dhcp_offers import DhcpOfferListener
-from blackstart.observe.hoststate.compare import without_variation
+from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.harness import Harness
 from tests.support.drills.logs import log_without_files

@@ -17,7 +17,7 @@ from blackstart.model.values.versions import (
     version_series,
     version_sort_key,
 )
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState, OsVersion
 
 PACKAGES = [

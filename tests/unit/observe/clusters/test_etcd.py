@@ -16,7 +16,7 @@ from blackstart.observe.clusters.compare import compare_cluster
 from blackstart.observe.clusters.kinds import etcd
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.programs import needs
 from tests.support.hosts.local_runner import LocalRunner, tool

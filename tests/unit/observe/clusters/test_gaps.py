@@ -10,7 +10,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import rulings_for
 from blackstart.observe.clusters.script import cluster_sections, parse_view
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.verify.verification.clusters import describe_clusters
 from checks import test_clusters as checks
 from tests.support.states.cluster_views import INVENTORY, keepalived, read_view, run_section

@@ -17,7 +17,7 @@ from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import ClusterReportReader
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import DatabaseServer
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.states.cluster_views import (

@@ -19,7 +19,7 @@ from blackstart.observe.hoststate.agent.mounts import resolve
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.agent.request_plan import send_in_turn
 from blackstart.observe.hoststate.agent.walk import MOST_ENTRIES, count_files
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     ServiceProbeExchange,
     ServiceProbeReply,

@@ -13,7 +13,8 @@ from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, rules_for
-from blackstart.observe.hoststate.compare import compare, without_variation
+from blackstart.observe.hoststate.comparing.compare import compare, without_variation
+from blackstart.observe.hoststate.comparing.tolerances import find_tolerance
 from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -21,7 +22,6 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
     StateReadError,
 )
-from blackstart.observe.hoststate.tolerances import find_tolerance
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
 from tests.support.states.assessment_cases import BROKEN, PORTS, TODAY, WELL, YESTERDAY, entry

@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.agent import boot_jobs
 from blackstart.observe.hoststate.agent.crontabs import CronFile
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.states.behaviour_states import host
 

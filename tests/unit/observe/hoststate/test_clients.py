@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent.request_plan import (
     send_in_turn,
 )
 from blackstart.observe.hoststate.agent.services import ServiceEndpoint
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.losses.grouping import group_by_cause
 from blackstart.observe.hoststate.model import (
     ServiceProbeExchange,

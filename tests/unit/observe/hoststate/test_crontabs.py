@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.observe.hoststate.agent import crontabs, deferred
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import ScheduledJobFiles
 from tests.support.states.host_states import state
 

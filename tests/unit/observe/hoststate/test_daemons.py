@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.agent.behaviour_processes import ProcessFileDe
 from blackstart.observe.hoststate.agent.daemons import _read_haproxy, _read_unbound, read_programs
 from blackstart.observe.hoststate.agent.databases import _read_redis
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import OsVersion, ResourceServedByDaemon
 from tests.support.states.host_states import state
 

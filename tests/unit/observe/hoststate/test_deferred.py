@@ -7,7 +7,7 @@ from blackstart.linux.systemd import parse_properties
 from blackstart.observe.hoststate.agent import crontabs, deferred
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
     ScheduledJobFiles,

@@ -8,7 +8,7 @@ import pytest
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import ServiceProbeExchange, ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import parse_answer
 from tests.support.servers.tls_server import Authority

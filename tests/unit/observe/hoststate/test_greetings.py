@@ -8,7 +8,7 @@ from blackstart.observe.hoststate.agent import skipped_listeners
 from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.outside import ExternalHostConnector
 from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
 from tests.support.states.host_states import state

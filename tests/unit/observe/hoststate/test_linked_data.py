@@ -10,7 +10,7 @@ from blackstart.observe.hoststate.agent import data
 from blackstart.observe.hoststate.agent.directories import _linked_paths, used_paths, volume_paths
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import ServiceDirectoryState
 from tests.support.states.host_states import state, volume
 

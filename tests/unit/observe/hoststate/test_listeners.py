@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.observe.hoststate import outside
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.model import (
     ListeningPort,
     ListeningPorts,

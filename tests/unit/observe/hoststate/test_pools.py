@@ -9,7 +9,7 @@ from blackstart.linux.mounts import NETWORK_TYPES, is_remote, parse_mountinfo
 from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.agent import pools
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, is_asleep
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import SystemdState, SystemdUnit
 from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS as MOUNTS_SUBJECT

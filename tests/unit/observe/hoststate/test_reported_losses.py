@@ -16,7 +16,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import assessment
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.subject_base import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS, categories
 from blackstart.predict.upgrades import comparison as upgrade_comparison

@@ -13,7 +13,7 @@ import pytest
 from blackstart.observe.hoststate.agent import sockets
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.processes import HostProcess
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import InstalledPackageState, UnixSocket, UnsavedChange
 from tests.support.states.behaviour_states import host
 from tests.support.states.host_states import state

@@ -10,7 +10,7 @@ import pytest
 from blackstart.linux.mounts import parse_mountinfo
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.agent.directories import volume_paths
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     HostState,
     MountedFilesystemState,

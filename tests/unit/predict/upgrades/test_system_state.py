@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.observe.hoststate.changes import HostStateChanges
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.predict.upgrades import read_rollback as way_back
 from tests.support.hosts.read_only_commands import objections

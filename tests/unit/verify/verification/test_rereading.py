@@ -6,10 +6,10 @@ from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.model import ContainerState, OsVersion
-from blackstart.observe.hoststate.tolerances import path_of
 from blackstart.reports.drill.summary import stored_summary
 from blackstart.reports.findings.drill_runs import finding_ids
 from blackstart.reports.findings.store import load_current_findings

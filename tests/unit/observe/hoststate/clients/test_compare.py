@@ -17,7 +17,7 @@ from blackstart.observe.hoststate.clients.model import (
     HostConnectivityState,
 )
 from blackstart.observe.hoststate.clients.site import is_set_once
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.losses.logs import explain
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,

@@ -10,7 +10,7 @@ from blackstart.model.results.fixes import is_repair, join_fixes
 from blackstart.observe.hoststate.agent.client_setup import dedicated_profile_type
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.clients.routing_fixes import address_fix, mtu_fix
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import AddressInterfaceInfo, FirewallState
 from blackstart.observe.hoststate.subjects.addresses import parse_routing_entries
 from tests.support.states.host_states import state

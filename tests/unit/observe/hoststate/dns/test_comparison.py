@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.behaviour.blame import _mentions_dns_name
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.losses.grouping import group_by_cause
 from blackstart.observe.hoststate.losses.logs import relevant_lines

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.observe.hoststate.compare import compare, without_variation
+from blackstart.observe.hoststate.comparing.compare import compare, without_variation
 from blackstart.observe.hoststate.guests.model import RecognisedConsoleScreen
 from blackstart.observe.hoststate.guests.png import to_ppm
 from blackstart.observe.hoststate.guests.screenshots import (

@@ -13,7 +13,7 @@ from blackstart.drills.invariants.nothing_else_changed import differences_after_
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.compare import compared_ids
 from blackstart.observe.hoststate.guests.model import (

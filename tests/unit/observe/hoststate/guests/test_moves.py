@@ -15,7 +15,7 @@ from blackstart.model.results.guest_findings import reconcile_guest_findings
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.guests.reader import HypervisorReader
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope

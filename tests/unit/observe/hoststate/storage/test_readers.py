@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.behaviour.model import (
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.behaviour.templates import mentions_in
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectoryState
 from tests.support.sites.inventories import small_site
 from tests.support.states.host_states import state

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.losses.grouping import group_by_cause
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.addresses import (

@@ -11,7 +11,7 @@ from blackstart.model.snapshots.cluster import (
 )
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
-from blackstart.observe.hoststate.gaps import gaps_of
+from blackstart.observe.hoststate.comparing.gaps import gaps_of
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.reports.questions import RecoveryMeasurements
 from tests.support.states.cluster_states import compare_site, host

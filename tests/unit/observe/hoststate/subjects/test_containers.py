@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import LOOP, ContainerState
 from blackstart.observe.hoststate.subjects.containers import CONTAINERS, PODMAN
 from blackstart.observe.hoststate.subjects.guests import GUESTS

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.subjects.units import UNITS
 from tests.support.states.host_states import state

@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.observe.hoststate.agent.containers import _describe
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.subjects.system import _parse_system
 from tests.support.states.host_states import state
 

@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     DatabaseContents,
     DatabaseServer,

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.read import HostStateReader
 
 SYSTEMCTL = """\

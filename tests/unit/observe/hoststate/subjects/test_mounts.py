@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS
 from tests.support.states.host_states import state

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import ContainerState, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.subjects.containers import _parse_containers

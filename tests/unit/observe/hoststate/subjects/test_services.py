@@ -2,7 +2,7 @@
 
 from blackstart.drivers.sections import ScriptSectionOutput, run_section
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import (
     DatabaseServer,
     HostState,

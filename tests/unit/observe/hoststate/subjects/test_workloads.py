@@ -1,6 +1,6 @@
 """DaemonSets follow the number of nodes, and Proxmox VE runs its containers in the foreground."""
 
-from blackstart.observe.hoststate.compare import compare
+from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.subjects.guests import GUESTS
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import parse

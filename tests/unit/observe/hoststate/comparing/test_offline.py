@@ -5,6 +5,7 @@ import pytest
 from blackstart.model.faults.internet_cut import ALWAYS_LOCAL, InternetCut
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import OfflineScope, StateComparisonOptions
+from blackstart.observe.hoststate.comparing.offline import EXPECTED, EXPECTED_REQUEST
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,
@@ -15,7 +16,6 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.offline import EXPECTED, EXPECTED_REQUEST
 from tests.support.states import hypervisor_states
 from tests.support.states.behaviour_states import APP, connected, host, service
 from tests.support.states.dns_clients import MIRROR, NAS, client, with_clients

@@ -7,7 +7,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.agent.web import describe_page
-from blackstart.observe.hoststate.compare import compare, without_variation
+from blackstart.observe.hoststate.comparing.compare import compare, without_variation
 from blackstart.observe.hoststate.losses.logs import messages
 from blackstart.observe.hoststate.model import (
     HostState,

@@ -15,11 +15,12 @@ from blackstart.observe.hoststate.changes_builder import (
     HostStateChangesBuilder,
     StateComparisonOptions,
 )
-from blackstart.observe.hoststate.gaps import describe_gaps, gaps_of
+from blackstart.observe.hoststate.comparing.gaps import describe_gaps, gaps_of
+from blackstart.observe.hoststate.comparing.lost_needs import add_lost_needs
+from blackstart.observe.hoststate.comparing.offline import excuse_expected_losses
 from blackstart.observe.hoststate.guests.compare import compare_guests
 from blackstart.observe.hoststate.guests.resources import drop_guest_resources
 from blackstart.observe.hoststate.kubernetes.attribution import attribute_to_workloads
-from blackstart.observe.hoststate.lost_needs import add_lost_needs
 from blackstart.observe.hoststate.model import (
     NOT_READ,
     HostState,
@@ -27,7 +28,6 @@ from blackstart.observe.hoststate.model import (
     error_kind,
     error_reason,
 )
-from blackstart.observe.hoststate.offline import excuse_expected_losses
 from blackstart.observe.hoststate.storage.readers import compare_share_readers
 from blackstart.observe.hoststate.subject_base import HostStateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS

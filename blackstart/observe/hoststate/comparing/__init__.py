@@ -1,0 +1,1 @@
+"""Turn two states of a host into differences."""
