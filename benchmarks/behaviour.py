@@ -19,7 +19,7 @@ from typing import Any
 
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 
 ROUNDS, READS = 3, 3
 GROW = """

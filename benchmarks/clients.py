@@ -21,7 +21,7 @@ import results
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate.clients.site import compared_lookups
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 
 CONTAINERS, NETWORKS, MORE_NETWORKS, ROUNDS = 30, 3, 6, 3
 READER = Path(__file__).with_name("behaviour.py")

@@ -17,8 +17,8 @@ from host_state import run, seconds
 
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.observe.hoststate.guests import reader as guest_reader
-from blackstart.observe.hoststate.readers import HostAndGuestStateReader, host_readers
+from blackstart.observe.hoststate.reading import guest_reader
+from blackstart.observe.hoststate.reading.site_readers import HostAndGuestStateReader, host_readers
 
 ROUNDS = 5
 SIZES = (3, 30)

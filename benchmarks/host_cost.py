@@ -30,7 +30,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.loader.inventory import load
 from blackstart.observe.collect.host import boot
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 
 TREE = Path(__file__).parents[1]
 IDLE_S = 20

@@ -20,8 +20,8 @@ import results
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 
 ROUNDS = 7
 FIRST_PORT = 8200

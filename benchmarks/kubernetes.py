@@ -23,8 +23,8 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.kubernetes.probe import api, main
-from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.reading.kubernetes_node import describe_node
 from tests.support.vendors.k3s_apiserver import ADMIN_TOKEN, ControlPlane, control_plane
 
 SIZES, REPLICAS = (50, 500), 2

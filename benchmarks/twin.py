@@ -40,7 +40,7 @@ from blackstart.copies.twin.reader import RemoteDiskReader
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare

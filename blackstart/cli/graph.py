@@ -21,7 +21,7 @@ from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.model.results.finding import valid_acceptances
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.startup.survey import survey_orderings, survey_states
+from blackstart.observe.hoststate.reading.dependency_survey import survey_orderings, survey_states
 from blackstart.predict.forecast.boot_inputs import boot_inputs_of
 from blackstart.predict.forecast.collect import calculate_expectation, read_boots
 from blackstart.predict.forecast.model import ForecastOperation

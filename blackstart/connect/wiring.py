@@ -65,7 +65,7 @@ from blackstart.observe.collect.readiness import HypervisorAndBmcCollector
 from blackstart.observe.collect.site import SiteFactsCollector
 from blackstart.observe.collect.snapshots import find_silent_endpoints
 from blackstart.observe.collect.undeclared import UndeclaredFactsSource
-from blackstart.observe.hoststate.readers import guest_readers, host_readers
+from blackstart.observe.hoststate.reading.site_readers import guest_readers, host_readers
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import longer_timeouts, paced
 from blackstart.secrets import resolve, resolve_path
@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from blackstart.drivers.redfish import RedfishPowerDriver
     from blackstart.model.snapshots.facts import CertificateFacts
     from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
-    from blackstart.observe.hoststate.kubernetes.api_reader import ClusterStateReader
+    from blackstart.observe.hoststate.reading.kubernetes_api import ClusterStateReader
 
 Purpose = Literal["checks", "drills"]
 """Checks see undeclared guests and mounts as part of the inventory. Drills probe only what is
@@ -375,7 +375,7 @@ def _connect_k3s(
 def _create_kubernetes_reader(
     inventory: Inventory, runner: CommandRunner, api: K3sClient
 ) -> ClusterStateReader:
-    from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
+    from blackstart.observe.hoststate.reading.kubernetes_api import cluster_reader
 
     return cluster_reader(inventory, runner, api)
 

@@ -9,6 +9,6 @@
 - ``virtualisation``: whether a host is a container
 
 These modules do no I/O. They also run on hosts, so they use only Python 3.9's standard library and
-each other. ``observe/hoststate/remote.py`` sends a program those that it imports with
+each other. ``observe/hoststate/reading/agent_runner.py`` sends a program those that it imports with
 ``from blackstart.linux.MODULE import NAME``.
 """

@@ -142,7 +142,7 @@ class LiveServiceLister(ServiceLister):
 
     def clients(self) -> Clients:
         """Read the connections of all hosts. A host that does not answer adds no clients."""
-        from blackstart.observe.hoststate.startup.survey import survey_states
+        from blackstart.observe.hoststate.reading.dependency_survey import survey_states
         from blackstart.observe.services.clients import clients_by_service
 
         if self._clients is None:

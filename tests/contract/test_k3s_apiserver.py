@@ -18,7 +18,7 @@ from blackstart.drivers.tls import TlsCertificateReader
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.observe.collect.k3s import collect_k3s
-from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
+from blackstart.observe.hoststate.reading.kubernetes_api import cluster_reader
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 from tests.support.servers.tls_server import Authority

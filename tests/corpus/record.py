@@ -10,11 +10,11 @@ from unittest.mock import patch
 
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.losses.logs import read_logs
-from blackstart.observe.hoststate.read import PAUSE_S
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.host_reader import PAUSE_S
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 from tests.support.hosts.reboot_recordings import save
 
 PAUSES_S = (0, 10, 15, 20, 30)
@@ -30,7 +30,7 @@ def main() -> None:
     inventory, host, run_agent, reports = (
         load(options.inventory),
         options.host,
-        remote.RemoteAgentRunner.run,
+        agent_runner.RemoteAgentRunner.run,
         [],
     )
 
@@ -41,7 +41,10 @@ def main() -> None:
         reports.append(report["behaviour"])
         return report
 
-    with connect(inventory) as site, patch.object(remote.RemoteAgentRunner, "run", run_and_record):
+    with (
+        connect(inventory) as site,
+        patch.object(agent_runner.RemoteAgentRunner, "run", run_and_record),
+    ):
         reader = reader_for(inventory, site.runner, host)
         first = reader.read()
         time.sleep(PAUSE_S)

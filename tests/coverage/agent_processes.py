@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections import defaultdict
 from pathlib import Path
 
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.agent import jobs
+from blackstart.observe.hoststate.reading import agent_runner
 from tests.coverage import tracer
 from tests.suites import ROOT
 
 
 def trace_agent(log: Path) -> None:
     """Make each agent and worker that this process starts append its executed lines to a log."""
-    serve, agent_modules = jobs._serve, remote.agent_modules
+    serve, agent_modules = jobs._serve, agent_runner.agent_modules
     source = f"{Path(tracer.__file__).read_text()}\nstart({str(log)!r})\n"
 
     def traced_serve(*arguments):
@@ -25,8 +25,8 @@ def trace_agent(log: Path) -> None:
 
     log.touch()
     jobs._serve = traced_serve
-    remote.agent_modules = lambda *package: {"tracer": source, **agent_modules(*package)}
-    remote._sources.cache_clear()
+    agent_runner.agent_modules = lambda *package: {"tracer": source, **agent_modules(*package)}
+    agent_runner._sources.cache_clear()
 
 
 def take_lines(log: Path) -> dict[Path, set[int]]:

@@ -14,7 +14,7 @@ import pytest
 from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import EVERYTHING, HostStateReader
 from tests.support.machines.machine import Machine, machine
 from tests.support.paths import ROOT
 

@@ -28,7 +28,7 @@ from types import CodeType, FunctionType
 import coverage
 import pytest
 
-from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.reading import agent_runner
 from tests import preloaded
 from tests.coverage import agent_processes
 from tests.mutation import keys, mutants, scope
@@ -255,14 +255,14 @@ def _module_name(file: Path) -> str:
 
 def _send_to_agent(mutant: Mutant) -> None:
     """Replace the mutated module in the source that a new agent process receives."""
-    agent_modules, name = remote.agent_modules, _module_name(mutant.file)
+    agent_modules, name = agent_runner.agent_modules, _module_name(mutant.file)
 
     def mutated_modules(*package):
         sources = agent_modules(*package)
         return sources | {name: mutant.source} if name in sources else sources
 
-    remote.agent_modules = mutated_modules
-    remote._sources.cache_clear()
+    agent_runner.agent_modules = mutated_modules
+    agent_runner._sources.cache_clear()
 
 
 def _codes(code: CodeType) -> Iterator[CodeType]:

@@ -20,7 +20,7 @@ from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_fir
 from blackstart.observe.hoststate.changes_builder import rules_for
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import NEEDS_NETWORK, RUNNING, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import NEEDS_NETWORK, RUNNING, HostStateReader
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
     RecoverySample,

@@ -34,7 +34,11 @@ from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_fir
 from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import (
+    EVERYTHING,
+    NEEDS_NETWORK,
+    HostStateReader,
+)
 from blackstart.observe.hoststate.recovery import (
     RecoverySample,
     RecoveryWaitPolicy,

@@ -38,8 +38,8 @@ from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.diagnosis import read_causes
-from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
     RecoverySample,

@@ -5,7 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import EVERYTHING, NEEDS_NETWORK, RUNNING, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import (
+    EVERYTHING,
+    NEEDS_NETWORK,
+    RUNNING,
+    HostStateReader,
+)
 
 TWIN_PARTS = RUNNING - NEEDS_NETWORK - {"edited", "edit_times"}
 """Only the host's edited files can explain a loss."""

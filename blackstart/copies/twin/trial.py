@@ -66,8 +66,8 @@ from blackstart.observe.hoststate.model import (
     error_kind,
     error_reason,
 )
-from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.pace import paced
 from blackstart.runtime.permissions import private_directory, write_private
 

@@ -15,8 +15,8 @@ from blackstart.model.site.hosting import running_hosts
 from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.reading.dependency_survey import survey_states
 from blackstart.observe.hoststate.startup.clients import clients_of
-from blackstart.observe.hoststate.startup.survey import survey_states
 from blackstart.observe.hoststate.storage.readers import readers_of
 
 

@@ -15,7 +15,7 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_of_subject
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.consequences import lost_subjects, needs_repair
-from blackstart.observe.hoststate.read import READ_S
+from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.hoststate.recovery import LONGEST_POLL_S
 from blackstart.observe.hoststate.restorers import host_idle_s
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter

@@ -10,7 +10,7 @@ from blackstart.model.site.inventory import Inventory, VirtualAddress
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
-from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from blackstart.observe.hoststate.subjects.answers import (
     describe_answer,
     is_comparable,

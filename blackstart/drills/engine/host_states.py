@@ -40,16 +40,21 @@ from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
-from blackstart.observe.hoststate.baselines import is_steady, renew_baseline
 from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
 from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.changes_builder import OfflineScope
-from blackstart.observe.hoststate.cluster_states import survey_clusters
 from blackstart.observe.hoststate.diagnosis import failed_checks_of, with_diagnoses
 from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import PAUSE_S, READ_S, HostStateReader, baseline_pause_s
+from blackstart.observe.hoststate.reading.baseline_reuse import is_steady, renew_baseline
+from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
+from blackstart.observe.hoststate.reading.host_reader import (
+    PAUSE_S,
+    READ_S,
+    HostStateReader,
+    baseline_pause_s,
+)
 from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
 from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState

@@ -17,7 +17,7 @@ from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.outages import TimedHostRead
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.recovery import (
     PollAgainDecision,
     RecoverySample,

@@ -16,9 +16,9 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.behaviour.site_addresses import site_map
-from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.model import HostState, StateReadError
-from blackstart.observe.hoststate.remote import RemoteAgentRunner
+from blackstart.observe.hoststate.reading.agent_runner import RemoteAgentRunner
+from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
 from blackstart.observe.monitors import alertmanager, prometheus, uptime_kuma
 from blackstart.observe.monitors.client import (
     TIMEOUT_S,

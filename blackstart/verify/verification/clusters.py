@@ -20,12 +20,12 @@ from blackstart.observe.clusters.rules import (
     rulings_for,
 )
 from blackstart.observe.clusters.software import describe_unjudged
-from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.kubernetes.views import (
     describe_single_replicas,
     describe_unread_pods,
 )
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
 from blackstart.observe.hoststate.startup.clients import DependentService
 
 _CHECKS = ("clusters_can_lose_the_host", "clusters_are_healthy")

@@ -9,7 +9,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.verify.verification.observation import HostObservationRequest
 
 

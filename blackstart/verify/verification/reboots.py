@@ -30,7 +30,7 @@ from blackstart.observe.hoststate.diagnosis import read_causes
 from blackstart.observe.hoststate.dns_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
-from blackstart.observe.hoststate.read import PAUSE_S, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import PAUSE_S, HostStateReader
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced

@@ -24,7 +24,7 @@ from blackstart.observe.hoststate.changes_builder import (
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.comparing.tolerances import path_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import READ_S, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import READ_S, HostStateReader
 from blackstart.observe.monitors.compare import works_now
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner

@@ -27,8 +27,8 @@ from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_sta
 from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
-from blackstart.observe.hoststate.guests.reader import guest_runner
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.reading.guest_reader import guest_runner
 from blackstart.observe.hoststate.service_fixes import is_ordinary_in
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.previous_boot import read_previous_boot

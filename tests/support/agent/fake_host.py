@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent import mounts
 from blackstart.observe.hoststate.agent.processes import HostProcess, list_processes
 from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from tests.support.agent.fake_network import FakeNetwork
 from tests.support.agent.fake_root import FakeRoot
 

@@ -13,7 +13,7 @@ from blackstart.copies.twin.resources import TwinResourceLimiter
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import site
 from tests.support.copies.twin_states import snapshot

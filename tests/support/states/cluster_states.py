@@ -3,12 +3,15 @@
 from types import SimpleNamespace
 
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.cluster_states import survey_clusters, with_present_clusters
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     OsVersion,
     SystemdState,
     SystemdUnit,
+)
+from blackstart.observe.hoststate.reading.cluster_states import (
+    survey_clusters,
+    with_present_clusters,
 )
 from tests.support.states.cluster_views import FLOATING, INVENTORY
 from tests.support.states.host_states import state

@@ -8,14 +8,14 @@ from unittest.mock import patch
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.kubernetes.probe import api, main, node
-from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     OsVersion,
     ServiceProbeReply,
     SystemdState,
 )
-from blackstart.observe.hoststate.read import _questions_to_repeat
+from blackstart.observe.hoststate.reading.host_reader import _questions_to_repeat
+from blackstart.observe.hoststate.reading.kubernetes_node import describe_node
 from tests.support.hosts.fake_processes import HOST, read_host
 from tests.support.states.host_states import state
 

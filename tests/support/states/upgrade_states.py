@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 
 PARTS = ("system", "packages", "modules", "units", "ports", "containers", "files")
 NOW = 1_800_000_000

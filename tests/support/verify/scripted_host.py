@@ -26,7 +26,7 @@ from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState, OsVersion, SystemdState, SystemdUnit
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.predict.forecast.expectation import ExplainedForecast
@@ -282,8 +282,8 @@ def scripted_home(path, kind=Home):
         "verify.verification.reboots.read_change_times": lambda _, name: home.host(name).changed_at,
         "verify.verification.reboots.time": VirtualTime(),
         "observe.hoststate.diagnosis.read_logs": lambda *_: {},
-        "observe.hoststate.read.HostStateReader._read": lambda reader, *_: home.read_state(
-            reader.host
+        "observe.hoststate.reading.host_reader.HostStateReader._read": lambda reader, *_: (
+            home.read_state(reader.host)
         ),
         "cli.verify.boot_twins": home.boot_twins,
         "cli.verify.read_named": home.read_named,

@@ -22,7 +22,11 @@ from blackstart.errors import Unreachable
 from blackstart.model.hosts.survey import HostDiscoveryFacts
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.collect.host.state import MOUNTS
-from blackstart.observe.hoststate.read import REQUEST_S, HostStateReader, baseline_pause_s
+from blackstart.observe.hoststate.reading.host_reader import (
+    REQUEST_S,
+    HostStateReader,
+    baseline_pause_s,
+)
 from blackstart.pace import MAX_HOST_FACTOR, longer_timeouts, normal_timeouts, timeout_factor
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.harness import Harness

@@ -11,7 +11,7 @@ from blackstart.observe.hoststate.changes import HostStateChanges, join_first_na
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 
 PARTS = ("system", "packages", "files", "units", "ports", "containers", "podman", "mounts")

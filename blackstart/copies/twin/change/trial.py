@@ -26,8 +26,8 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.read import RUNNING, HostStateReader
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.host_reader import RUNNING, HostStateReader
 from blackstart.pace import paced
 
 TIMEOUT_S = paced(1800.0)

@@ -22,8 +22,8 @@ from blackstart.drivers.guest_shell import GuestCommandRunner
 from blackstart.errors import DriverError
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import HostStateReader
-from blackstart.observe.hoststate.readers import GuestStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.reading.site_readers import GuestStateReader
 from blackstart.pace import paced
 
 CONTAINER = "container "

@@ -48,7 +48,7 @@ from blackstart.model.hosts.units import mount_unit
 from blackstart.model.site.hosting import node_of
 from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 from blackstart.observe.hoststate.recovery import (
     RecoverySample,
     RecoveryWaitPolicy,

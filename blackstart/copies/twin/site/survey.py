@@ -27,8 +27,8 @@ from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import READ_S
-from blackstart.observe.hoststate.readers import reader_for
+from blackstart.observe.hoststate.reading.host_reader import READ_S
+from blackstart.observe.hoststate.reading.site_readers import reader_for
 from blackstart.observe.hoststate.subject_base import lines_with_tag
 
 _EXTRAS = (sections.shell_section("extras", 30, sections.ShellScriptFile(__file__)("extras")),)

@@ -25,7 +25,7 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, Unproven
 from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.pace import paced
 from blackstart.predict.upgrades.model import PendingGuestUpgrade
 from blackstart.predict.upgrades.pending import DEB_KERNEL, IN_PLACE_KERNEL

@@ -23,8 +23,8 @@ from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.cluster import Cluster, ClusterMember
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import can_lose, members_on_machines
-from blackstart.observe.hoststate.cluster_states import states_by_machine
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
 from blackstart.observe.probes.base import Probe
 from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe, may_ping
 from blackstart.observe.probes.jump import BlockingProbe

@@ -1,6 +1,6 @@
 """The program that reads a host's answers, databases and directories, on the host itself.
 
-``observe.hoststate.remote`` sends these modules over the login's standard input, so nothing is
+``observe.hoststate.reading.agent_runner`` sends these modules over the login's standard input, so nothing is
 installed or written. They need Python 3.9 and only its standard library, and print counts and
 digests as JSON.
 

@@ -17,8 +17,8 @@ from blackstart.observe.hoststate.changes import StateRegression, join_first_nam
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.kubernetes.entry_points import POD_NETWORK
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState, is_platform
-from blackstart.observe.hoststate.kubernetes.reader import DELETED
 from blackstart.observe.hoststate.model import ServiceProbeRequest
+from blackstart.observe.hoststate.reading.kubernetes_node import DELETED
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.workloads import PART, is_retired, may_be_deliberate
 

@@ -17,7 +17,7 @@ from blackstart.copies.twin.blocks import DiskBlockCache
 from blackstart.copies.twin.loss import UNITS, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.reader import RemoteDiskReader
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from tests.support.copies import twin_host
 from tests.support.copies.twin_states import snapshot
 

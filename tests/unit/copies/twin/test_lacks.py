@@ -34,7 +34,7 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.read import RUNNING as RUNNING_PARTS
+from blackstart.observe.hoststate.reading.host_reader import RUNNING as RUNNING_PARTS
 from blackstart.observe.hoststate.subjects.categories import category_of
 from tests.support.copies import twin_host, twin_states
 from tests.support.copies.server_states import server, site

@@ -14,7 +14,7 @@ from blackstart.observe.clusters.kinds import md_array, zfs_pool
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.read import TOKEN, HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import TOKEN, HostStateReader
 from tests.support.hosts.local_runner import tool
 
 REBUILD = "[=>....]  recovery =  7.1% (69632000/976630464) finish=98.2min speed=153908K/sec"

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.linux.mounts import parse_mountinfo
-from blackstart.observe.hoststate import agent, remote
+from blackstart.observe.hoststate import agent
 from blackstart.observe.hoststate.agent.databases import _read_mysql_files
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.jobs import AT_ONCE, TIMED_OUT
@@ -25,7 +25,8 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from tests.support.servers.agent_targets import questions, server
 from tests.support.states.host_states import state
 
@@ -37,17 +38,19 @@ __all__ = ["server"]  # fixtures
     "file", sorted(Path(agent.__file__).parent.glob("*.py")), ids=lambda it: it.stem
 )
 def test_every_remote_agent_module_is_uploaded_and_has_valid_python_3_9_syntax(file):
-    assert file.stem == "__init__" or f"{agent.__name__}.{file.stem}" in remote.agent_modules()
+    assert (
+        file.stem == "__init__" or f"{agent.__name__}.{file.stem}" in agent_runner.agent_modules()
+    )
     ast.parse(file.read_text(), feature_version=(3, 9))
 
 
 def test_remote_agent_runs_on_plain_python_and_times_out_a_hung_job():
     jobs = 'sys.modules["blackstart.observe.hoststate.agent.jobs"]'
-    program = remote._BOOTSTRAP.rpartition("print(")[0]
+    program = agent_runner._BOOTSTRAP.rpartition("print(")[0]
     program += f'import time; print({jobs}.run_jobs({{"a": lambda: time.sleep(600)}}, 0.1))'
     done = subprocess.run(
         [sys.executable, "-BISc", program],
-        input=remote._sources() + "\n",
+        input=agent_runner._sources() + "\n",
         capture_output=True,
         text=True,
         timeout=120,
@@ -129,9 +132,9 @@ def test_agent_starts_a_second_worker_process_for_sleeping_jobs_but_not_for_cpu_
     jobs = 'sys.modules["blackstart.observe.hoststate.agent.jobs"]'
     job = f'lambda: {{"work": {work}, "pid": __import__("os").getpid()}}'
     call = f'{jobs}.run_jobs(dict.fromkeys("ab", {job}), 60)'
-    code = remote._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
+    code = agent_runner._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
     output = subprocess.check_output(
-        [sys.executable, "-ISc", code], input=remote._sources().encode()
+        [sys.executable, "-ISc", code], input=agent_runner._sources().encode()
     )
     results = json.loads(output.partition(b" ")[2])
     assert len({result["pid"] for result in results.values()}) == workers
@@ -142,9 +145,9 @@ def test_agent_reuses_worker_processes_and_a_crashed_job_does_not_affect_other_j
     jobs = 'sys.modules["blackstart.observe.hoststate.agent.jobs"]'
     many = '{str(it): lambda: {"pid": __import__("os").getpid()} for it in range(50)}'
     call = f'{jobs}.run_jobs({{"crash": sys.exit, **{many}}}, 60)'
-    code = remote._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
+    code = agent_runner._BOOTSTRAP.replace("module.read(json.loads(sys.stdin.readline()))", call)
     output = subprocess.check_output(
-        [sys.executable, "-ISc", code], input=remote._sources().encode()
+        [sys.executable, "-ISc", code], input=agent_runner._sources().encode()
     )
     results = json.loads(output.partition(b" ")[2])
     assert results.pop("crash") == {"failed": "the reader crashed"}

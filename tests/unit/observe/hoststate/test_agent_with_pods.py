@@ -13,10 +13,10 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, describe_node
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.reading.kubernetes_node import KubernetesReader, describe_node
 from tests.support.states.host_states import state
 from tests.support.states.kubernetes_cluster import Cluster
 
@@ -59,13 +59,13 @@ def read_node(tmp_path_factory):
     node = describe_node(cluster.report(), state(), None)
 
     def read(baseline=None, broken=()):
-        modules = remote.agent_modules()
+        modules = agent_runner.agent_modules()
         modules[f"{AGENT}.services"] += AS_POD.format(pid=pod.pid)
         for reader in broken:
             modules[f"{AGENT}.main"] += f"def {reader}(*_): raise KeyError('size')\n"
         program = base64.b64encode(zlib.compress(json.dumps([*modules.items()]).encode())).decode()
         with (
-            patch.object(remote, "_sources", return_value=program),
+            patch.object(agent_runner, "_sources", return_value=program),
             patch.object(HostStateReader, "_run_script", return_value=(state(), True)),
             patch.object(KubernetesReader, "read", return_value=node),
         ):

@@ -21,7 +21,11 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.outside import MOST_REFUSALS, MOST_TIMEOUTS, ExternalHostConnector
+from blackstart.observe.hoststate.reading.external_requests import (
+    MOST_REFUSALS,
+    MOST_TIMEOUTS,
+    ExternalHostConnector,
+)
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from tests.support.agent.fake_host import agent_request
 from tests.support.servers.agent_targets import (

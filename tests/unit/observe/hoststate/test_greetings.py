@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.agent.listeners import questions_for
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from tests.support.hosts.fake_processes import BRIDGE, HOST, Program, read_host
 from tests.support.states.host_states import state
 

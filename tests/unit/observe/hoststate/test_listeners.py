@@ -4,7 +4,6 @@ from itertools import permutations
 
 import pytest
 
-from blackstart.observe.hoststate import outside
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
 from blackstart.observe.hoststate.model import (
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.model import (
     SystemdState,
     SystemdUnit,
 )
+from blackstart.observe.hoststate.reading import external_requests
 from tests.support.hosts.fake_processes import HOST, Program, read_host
 from tests.support.states.host_states import database, page, state
 
@@ -154,8 +154,10 @@ def test_macvlan_container_is_probed_from_the_machine_that_runs_blackstart(monke
         program = Program("coredns", ":53/udp", network=LAN | {"IPAddress": address})
         inside = read_host(program, baseline=baseline)[0].answers.value
         servers = {address: {"result": result}}
-        monkeypatch.setattr(outside, "ask", lambda question, *_: servers[question["address"]])
-        way = outside.ExternalHostConnector(DirectSocketTransport(), HOST)
+        monkeypatch.setattr(
+            external_requests, "ask", lambda question, *_: servers[question["address"]]
+        )
+        way = external_requests.ExternalHostConnector(DirectSocketTransport(), HOST)
         questions = way.follow(baseline.answers.value, inside) if baseline else way.choose(inside)
         return state(answers=inside | way.send(questions, (), 1))
 
@@ -177,6 +179,8 @@ def test_macvlan_address_is_not_probed_over_a_vpn_on_an_excluded_port_or_with_re
 ):
     host, _ = read_host(ON_MACVLAN, **options)
     assert (
-        outside.ExternalHostConnector(DirectSocketTransport(), address).choose(host.answers.value)
+        external_requests.ExternalHostConnector(DirectSocketTransport(), address).choose(
+            host.answers.value
+        )
         == []
     )

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.model import HostState, StateReadError, error_kind
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import pytest
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.model import MountedFilesystemState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.verify.verification import stops
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from tests.support.states.hypervisor_states import node, vm

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.verify.verification import stops
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from tests.support.states.guest_cases import BROKEN, SERVING

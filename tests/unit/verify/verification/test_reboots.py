@@ -136,7 +136,9 @@ def test_watch_waits_for_a_slow_service_after_a_reboot_and_notifies_once(home, m
     home.watch()
     home.starting = {NGINX}
     home.reboot()
-    monkeypatch.setattr("blackstart.observe.hoststate.read.HostStateReader._read", read)
+    monkeypatch.setattr(
+        "blackstart.observe.hoststate.reading.host_reader.HostStateReader._read", read
+    )
     assert home.watch().startswith("GO rack: nas rebooted at ")
     assert home.watch() == ""
 

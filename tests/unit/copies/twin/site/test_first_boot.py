@@ -18,7 +18,7 @@ from blackstart.loader.inventory import parse
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import ContainerState
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.plugin import twin_session
 from blackstart.plugin.display import DISPLAY
 from blackstart.reports.drill.summary import stored_summary

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.reading import agent_runner
 
 ENVIRONMENT = {"PATH": f"{Path(sys.executable).parent}:/usr/sbin:/sbin:{os.defpath}"}
 PARTS = ("clients", "addresses", "routes", "sysctls", "engines", "ports")
@@ -83,7 +83,7 @@ def engine_jobs(*_):
 
 
 def agent_with_engine(_package):
-    modules = remote.agent_modules()
+    modules = agent_runner.agent_modules()
     modules["blackstart.observe.hoststate.agent.containers"] += ENGINE
     return base64.b64encode(zlib.compress(json.dumps([*modules.items()]).encode())).decode()
 

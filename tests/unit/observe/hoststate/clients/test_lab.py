@@ -4,10 +4,10 @@ import pytest
 
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from tests.support.common.privileges import need_namespaces
 from tests.unit.observe.hoststate.clients.lab import PARTS, agent_with_engine, start_lab
 
@@ -46,7 +46,7 @@ HARMLESS = {
 @pytest.fixture
 def lab(monkeypatch):
     need_namespaces("net", "mount", "pid")
-    monkeypatch.setattr(remote, "_sources", agent_with_engine)
+    monkeypatch.setattr(agent_runner, "_sources", agent_with_engine)
     with start_lab() as started:
         yield started
 

@@ -9,9 +9,9 @@ import pytest
 from blackstart.errors import Found, Unproven
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.agent.containers import _mark_internal
-from blackstart.observe.hoststate.baselines import renew_baseline
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.reading.baseline_reuse import renew_baseline
 from tests.support.checks.check_runner import call, checks_in
 from tests.support.states import hypervisor_states
 from tests.support.states.dns_clients import (

@@ -27,7 +27,7 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
     StateReadError,
 )
-from blackstart.observe.hoststate.read import NO_PYTHON
+from blackstart.observe.hoststate.reading.host_reader import NO_PYTHON
 from tests.support.invariants.drill_evidence import good
 from tests.support.states.guest_cases import BROKEN, SERVING
 from tests.support.states.host_states import nginx, state

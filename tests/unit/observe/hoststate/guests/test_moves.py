@@ -13,13 +13,13 @@ from blackstart.loader.inventory import parse
 from blackstart.model.repairs.guests import clear_ha_error
 from blackstart.model.results.guest_findings import reconcile_guest_findings
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.guests.model import GuestEvent
-from blackstart.observe.hoststate.guests.reader import HypervisorReader
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.guest_reader import HypervisorReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.verify.verification.losses import loss_findings
 from blackstart.verify.verification.moved_guests import with_departed_guests, with_former_guests
 from blackstart.verify.verification.observation import HostObservationRequest, came_back_finding
@@ -57,7 +57,7 @@ class Cluster:
         guest = self.on_a if host == "a" else self.on_b
         if isinstance(guest, Exception):
             raise guest
-        if command == remote.COMMAND:
+        if command == agent_runner.COMMAND:
             report = {"guests": {guest.key: guest.model_dump()}}
             return CommandResult(0, "@@report " + json.dumps(report), "")
         assert host == "b"

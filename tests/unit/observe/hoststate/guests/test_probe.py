@@ -12,9 +12,9 @@ from blackstart.observe.hoststate.guests.model import HypervisorState
 from blackstart.observe.hoststate.guests.probe import incus
 from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext
 from blackstart.observe.hoststate.guests.probe.main import read
-from blackstart.observe.hoststate.guests.reader import PROBE
 from blackstart.observe.hoststate.guests.screenshots import read_screen
-from blackstart.observe.hoststate.remote import agent_modules
+from blackstart.observe.hoststate.reading.agent_runner import agent_modules
+from blackstart.observe.hoststate.reading.guest_reader import PROBE
 
 VM, BOOT_S = "virtual machine 101", 1000
 

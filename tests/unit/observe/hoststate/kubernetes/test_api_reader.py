@@ -18,9 +18,9 @@ from blackstart.drills.invariants.came_back import judge_hosts
 from blackstart.drivers.k3s import K3sClient
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate import read
 from blackstart.observe.hoststate.kubernetes import heartbeats
-from blackstart.observe.hoststate.kubernetes.api_reader import cluster_reader
+from blackstart.observe.hoststate.reading import host_reader
+from blackstart.observe.hoststate.reading.kubernetes_api import cluster_reader
 from tests.support.drills.logs import log_without_files
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.states.comparison_context import TODAY
@@ -124,7 +124,7 @@ class Drill:
 
 @pytest.fixture
 def drill(tmp_path, monkeypatch):
-    monkeypatch.setattr(read, "PAUSE_S", 0.0)
+    monkeypatch.setattr(host_reader, "PAUSE_S", 0.0)
     monkeypatch.setattr(heartbeats, "RENEWAL_S", 0.0)
     authority = Authority.make(tmp_path)
     with serving(authority.issue(tmp_path, "127.0.0.1")) as server:

@@ -4,9 +4,9 @@ import pytest
 
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.kubernetes.model import K3sManifestDrift
-from blackstart.observe.hoststate.kubernetes.reader import describe_node
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outside import ExternalHostConnector
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.kubernetes_node import describe_node
 from tests.support.hosts.fake_processes import HOST, Program, read_host
 from tests.support.states.kubernetes_cluster import Cluster
 

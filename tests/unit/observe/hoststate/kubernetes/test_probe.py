@@ -11,8 +11,8 @@ import pytest
 from blackstart.observe.hoststate.agent import processes
 from blackstart.observe.hoststate.agent.behaviour_logs import read_pod_log
 from blackstart.observe.hoststate.kubernetes.probe import api, main, manifests, node
-from blackstart.observe.hoststate.kubernetes.reader import PROBE, KubernetesReader
-from blackstart.observe.hoststate.remote import agent_modules
+from blackstart.observe.hoststate.reading.agent_runner import agent_modules
+from blackstart.observe.hoststate.reading.kubernetes_node import PROBE, KubernetesReader
 from tests.support.servers.tls_server import Authority, Reply, serving
 from tests.support.states.kubernetes_cluster import Cluster, ago
 

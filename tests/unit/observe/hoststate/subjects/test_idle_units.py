@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 
 SYSTEMCTL = """\
 #!/bin/sh

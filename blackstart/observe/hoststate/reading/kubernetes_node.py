@@ -29,7 +29,7 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeRequest,
     StateReadError,
 )
-from blackstart.observe.hoststate.remote import RemoteAgentRunner
+from blackstart.observe.hoststate.reading.agent_runner import RemoteAgentRunner
 from blackstart.pace import paced, timeout_factor
 
 PROBE = "blackstart.observe.hoststate.kubernetes.probe"

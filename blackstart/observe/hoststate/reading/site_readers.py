@@ -11,16 +11,20 @@ from blackstart.model.outages.subjects import behind_jump_hosts, hosts_with_logi
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
-from blackstart.observe.hoststate.cluster_states import with_present_clusters
-from blackstart.observe.hoststate.guests.reader import HypervisorReader, identify
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
 from blackstart.observe.hoststate.model import (
     HostState,
     StateReadError,
 )
-from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.read import RUNNING, HostStateReader, load_custom_scripts
+from blackstart.observe.hoststate.reading.cluster_states import with_present_clusters
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.guest_reader import HypervisorReader, identify
+from blackstart.observe.hoststate.reading.host_reader import (
+    RUNNING,
+    HostStateReader,
+    load_custom_scripts,
+)
 
 
 @dataclass

@@ -3,8 +3,8 @@
 import pytest
 
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.baselines import renew_baseline
 from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.reading.baseline_reuse import renew_baseline
 from tests.support.states.behaviour_states import APP, connected, holding, host, service
 from tests.support.states.host_states import answer, page
 

@@ -10,8 +10,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.read import READ_S
-from blackstart.observe.hoststate.readers import host_readers
+from blackstart.observe.hoststate.reading.host_reader import READ_S
+from blackstart.observe.hoststate.reading.site_readers import host_readers
 from blackstart.observe.hoststate.startup.dependencies import dependencies_of
 from blackstart.observe.hoststate.startup.ordering import SystemdUnitOrdering, read_ordering
 

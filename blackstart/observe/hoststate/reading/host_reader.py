@@ -15,22 +15,25 @@ from blackstart.errors import TimedOut
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.script import cluster_sections
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.messages import AgentRequest, ClientsRequest
 from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
 from blackstart.observe.hoststate.clients.paths import routed_networks
 from blackstart.observe.hoststate.clients.servers import side_addresses
 from blackstart.observe.hoststate.comparing.compare import without_variation
-from blackstart.observe.hoststate.kubernetes.reader import KubernetesReader, KubernetesReadResult
 from blackstart.observe.hoststate.model import (
     HostState,
     ServiceProbeExchange,
     ServiceProbeRequest,
     StateReadError,
 )
-from blackstart.observe.hoststate.outside import ExternalHostConnector
-from blackstart.observe.hoststate.remote import NO_PYTHON
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.agent_runner import NO_PYTHON
+from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
+from blackstart.observe.hoststate.reading.kubernetes_node import (
+    KubernetesReader,
+    KubernetesReadResult,
+)
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
@@ -67,7 +70,7 @@ GUESTS_S = paced(600.0)
 """The timeout for reading the inside of all guests of one hypervisor."""
 READ_S = (
     sections.max_duration_s(it for own in SUBJECTS for it in own.sections)
-    + 2 * remote.TIMEOUT_S
+    + 2 * agent_runner.TIMEOUT_S
     + GUESTS_S
 )
 """The longest that one read can take; on an idle machine it takes about a second."""
@@ -160,7 +163,7 @@ class HostStateReader:
     _refused_names: dict[str, tuple[str, ...]] = field(default_factory=dict)
     _refused: dict[str, ServiceProbeExchange] = field(default_factory=dict)
     _locked: set[str] = field(default_factory=set)
-    _agent: remote.RemoteAgentRunner = field(default_factory=remote.RemoteAgentRunner)
+    _agent: agent_runner.RemoteAgentRunner = field(default_factory=agent_runner.RemoteAgentRunner)
     _node: KubernetesReader = field(default_factory=KubernetesReader)
     _baseline: HostState | None = None
     _latest: HostState | None = None

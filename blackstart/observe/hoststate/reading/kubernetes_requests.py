@@ -21,7 +21,10 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.outside import MOST_REFUSALS, ExternalHostConnector
+from blackstart.observe.hoststate.reading.external_requests import (
+    MOST_REFUSALS,
+    ExternalHostConnector,
+)
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 
 _OFF_SITE = "no declared machine is on its network"

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drivers.base import CommandResult
-from blackstart.observe.hoststate import remote
+from blackstart.observe.hoststate.reading import agent_runner
 
 
 def pack(data):
@@ -41,7 +41,7 @@ class LocalHost:
 
 @pytest.fixture
 def host(monkeypatch):
-    monkeypatch.setattr(remote, "_sources", lambda _: SOURCE)
+    monkeypatch.setattr(agent_runner, "_sources", lambda _: SOURCE)
     return LocalHost()
 
 
@@ -50,21 +50,23 @@ def host(monkeypatch):
 def test_cached_agent_bytecode_is_sent_only_to_a_host_that_compiles_slowly(
     host, monkeypatch, threshold_s, later
 ):
-    monkeypatch.setattr(remote, "COMMAND", f"{remote.COMMAND.rpartition(' ')[0]} {threshold_s}")
-    agent = remote.RemoteAgentRunner()
+    monkeypatch.setattr(
+        agent_runner, "COMMAND", f"{agent_runner.COMMAND.rpartition(' ')[0]} {threshold_s}"
+    )
+    agent = agent_runner.RemoteAgentRunner()
     for request in ({"log": "\n@@bytecode AAAA\n"}, {"read": 2}, {"read": 3}):
         assert agent.run(host, "box", request) == request
     assert host.programs == ["source", later, later]
 
 
 def test_agent_source_is_sent_again_after_the_hosts_python_is_upgraded(host):
-    agent = remote.RemoteAgentRunner(_bytecode=pack(b"3.9.2 (default)"))
+    agent = agent_runner.RemoteAgentRunner(_bytecode=pack(b"3.9.2 (default)"))
     assert agent.run(host, "box", {"read": 1}) == {"read": 1}
     assert host.programs == ["bytecode", "source"]
 
 
 @pytest.mark.extended
 def test_damaged_agent_bytecode_is_discarded(host):
-    agent = remote.RemoteAgentRunner(_bytecode="AAAA")
+    agent = agent_runner.RemoteAgentRunner(_bytecode="AAAA")
     assert "the reader failed" in agent.run(host, "box", {}).reason
     assert agent.run(host, "box", {"read": 2}) == {"read": 2}

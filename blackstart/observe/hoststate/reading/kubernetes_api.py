@@ -18,7 +18,6 @@ from blackstart.model.outages.subjects import behind_jump_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.kubernetes.client_requests import ClusterClient, Exchanges
 from blackstart.observe.hoststate.kubernetes.entry_points import (
     CLUSTER_DNS,
     KubernetesNetwork,
@@ -34,7 +33,6 @@ from blackstart.observe.hoststate.kubernetes.probe.api import (
     KubernetesDistribution,
 )
 from blackstart.observe.hoststate.kubernetes.probe.main import KubernetesClusterReader
-from blackstart.observe.hoststate.kubernetes.reader import SOURCE, follow_question
 from blackstart.observe.hoststate.model import (
     HostState,
     ResourceServedByDaemon,
@@ -43,7 +41,9 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeRequest,
     StateReadError,
 )
-from blackstart.observe.hoststate.read import HostStateReader
+from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.reading.kubernetes_node import SOURCE, follow_question
+from blackstart.observe.hoststate.reading.kubernetes_requests import ClusterClient, Exchanges
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 
 _ANY_DISTRIBUTION = KubernetesDistribution("Kubernetes", "", "", "kubectl")

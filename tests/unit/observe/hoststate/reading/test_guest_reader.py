@@ -10,11 +10,15 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.guest_shell import MAX_READ_S
 from blackstart.errors import Rejected
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.guests import slow_reads
 from blackstart.observe.hoststate.guests.model import GuestActivity
-from blackstart.observe.hoststate.guests.reader import AT_ONCE, HypervisorReader, guest_runner
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.guest_reader import (
+    AT_ONCE,
+    HypervisorReader,
+    guest_runner,
+)
 from blackstart.pace import longer_timeouts
 from tests.support.sites.guests_without_ssh import site
 from tests.support.states.host_states import state
@@ -31,7 +35,7 @@ class Node:
 
     def run(self, host, command, *, timeout_s, stdin=None):
         self.commands.append(command)
-        if command == remote.COMMAND:
+        if command == agent_runner.COMMAND:
             return CommandResult(0, "@@report " + json.dumps({"guests": self.guests}), "")
         self.threads.add(threading.get_ident())
         self._barrier.wait()
@@ -72,7 +76,7 @@ def test_excluded_guest_is_recorded_without_running_a_command_inside_it(
 ):
     node = Node(guest)
     assert guest.key in node.read(site(**options), enters_declared).hypervisor.value.guests
-    assert node.commands == [remote.COMMAND]
+    assert node.commands == [agent_runner.COMMAND]
 
 
 def test_no_read_in_a_virtual_machine_may_last_for_hours():
@@ -94,7 +98,7 @@ def test_guest_is_named_while_its_read_is_slow(monkeypatch):
 
     class SlowNode(Node):
         def run(self, host, command, **options):
-            assert command == remote.COMMAND or is_reported.wait(30)
+            assert command == agent_runner.COMMAND or is_reported.wait(30)
             return super().run(host, command, **options)
 
     guest = container()

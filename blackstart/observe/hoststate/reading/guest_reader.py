@@ -13,7 +13,6 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate import remote
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
@@ -30,7 +29,8 @@ from blackstart.observe.hoststate.model import (
     HostState,
     StateReadError,
 )
-from blackstart.observe.hoststate.read import GUESTS_S, RUNNING, HostStateReader
+from blackstart.observe.hoststate.reading import agent_runner
+from blackstart.observe.hoststate.reading.host_reader import GUESTS_S, RUNNING, HostStateReader
 from blackstart.pace import paced, timeout_factor
 
 AT_ONCE = 6
@@ -67,7 +67,7 @@ class HypervisorReader:
     runner: CommandRunner
     scope: GuestInspectionScope
     is_brief: bool = False
-    _agents: dict[str, remote.RemoteAgentRunner] = field(default_factory=dict)
+    _agents: dict[str, agent_runner.RemoteAgentRunner] = field(default_factory=dict)
     _readers: dict[str, HostStateReader] = field(default_factory=dict)
     _entered_from: dict[str, str] = field(default_factory=dict)
     _suspects: dict[str, GuestState] = field(default_factory=dict)
@@ -127,7 +127,7 @@ class HypervisorReader:
         return state.model_copy(update={"hypervisor": observed, "guest_states": states})
 
     def _probe(self, node: str, **request: Any) -> dict[str, Any] | StateReadError:
-        agent = self._agents.setdefault(node, remote.RemoteAgentRunner(PROBE))
+        agent = self._agents.setdefault(node, agent_runner.RemoteAgentRunner(PROBE))
         return agent.run(
             self.runner, node, {"timeout_s": QUERY_S * timeout_factor(node), **request}
         )

@@ -1,0 +1,1 @@
+"""Get the state of a host."""
