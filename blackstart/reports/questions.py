@@ -23,7 +23,7 @@ from blackstart.model.results.questions import (
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.text import join_first
-from blackstart.observe.hoststate.questions import question_of_kind
+from blackstart.observe.hoststate.diagnosing.verdict_rows import question_of_kind
 from blackstart.ui.terminal import ROW_MARKS
 
 MAX_NAMES = 3

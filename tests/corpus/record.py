@@ -10,7 +10,7 @@ from unittest.mock import patch
 
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.observe.hoststate.reading.host_reader import PAUSE_S

@@ -23,7 +23,7 @@ AREAS = {
             "observe/hoststate",
             "comparing/compare",
             "changes_builder",
-            "assessment",
+            "diagnosing/assessment",
             "comparing/tolerances",
         ),
         *_modules("observe/hoststate", "recovery", "subjects/*"),

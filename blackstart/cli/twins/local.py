@@ -14,7 +14,7 @@ from blackstart.connect.access import ssh_runner, ssh_targets
 from blackstart.copies.twin import shell
 from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.copies.twin.upgrade.modifying import ModifyingTwinTrial
-from blackstart.observe.hoststate.diagnosis import failed_checks_of
+from blackstart.observe.hoststate.diagnosing.boot_causes import failed_checks_of
 from blackstart.observe.suites.model import PytestSuite
 from blackstart.runtime.signals import deferring_signals, signals_as_interrupts
 from blackstart.verify.verification.request import CheckedSite

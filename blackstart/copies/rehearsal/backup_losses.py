@@ -15,17 +15,17 @@ from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.assessment import (
-    CauseWithRegressions,
-    RecoveryAssessment,
-    RecoveryItemResult,
-)
 from blackstart.observe.hoststate.behaviour import connections
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.changes import (
     RecoveryPendingReason,
     StateRegression,
     join_first_names,
+)
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+    RecoveryItemResult,
 )
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.losses.logs import best_line

@@ -15,9 +15,9 @@ from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.linux import resolvers
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.changes_builder import rules_for
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import NEEDS_NETWORK, RUNNING, HostStateReader

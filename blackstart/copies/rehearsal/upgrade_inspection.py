@@ -29,9 +29,9 @@ from blackstart.copies.rehearsal.upgrade_session import (
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.docker import compose_inspect_script
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.observe.hoststate.comparing.compare import without_variation
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import (

@@ -10,8 +10,8 @@ from blackstart.model.hypervisors.restore_points import UPGRADE_JUDGEMENT
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.assessment import CauseWithRegressions
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import CauseWithRegressions
 from blackstart.predict.upgrades.job_log import (
     join_last_lines,
 )

@@ -36,8 +36,8 @@ from blackstart.drivers.ssh.refusals import REFUSED_PAUSE_S, LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.diagnosis import read_causes
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
 from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.recovery import (

@@ -31,11 +31,15 @@ from blackstart.copies.twin.loss import (
     TwinRegression,
 )
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate import assessment
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess, services_of
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import rules_for
 from blackstart.observe.hoststate.comparing.tolerances import path_of
+from blackstart.observe.hoststate.diagnosing import assessment
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    RecoveryAssessment,
+    assess,
+    services_of,
+)
 from blackstart.observe.hoststate.losses.grouping import (
     RegressionCauseGroup,
     group_by_cause,

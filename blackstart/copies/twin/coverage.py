@@ -10,8 +10,8 @@ from blackstart.copies.twin.hosted import guest_problem, running_guests
 from blackstart.copies.twin.loss import CLAIMS, RESEMBLES, TwinRegression
 from blackstart.copies.twin.trial import TwinBootTest
 from blackstart.model.results.questions import RESOLVER
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.guests.pair import PART
 
 

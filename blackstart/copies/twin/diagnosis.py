@@ -7,7 +7,7 @@ from dataclasses import replace
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.copies.twin.screen import printable
 from blackstart.model.results.fixes import Fix, FixEffect
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 
 
 def with_diagnosis(loss: TwinRegression, diagnosed: RecoveryAssessment) -> TwinRegression:

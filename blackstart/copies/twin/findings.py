@@ -25,8 +25,8 @@ from blackstart.model.outages.operation import COLD_START
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import describe_consequences
 from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.observe.hoststate.diagnosing.assessment import describe_consequences
 
 OFFLINE_DRILL = (
     "to see whether it starts without the internet on the real host, run the drill "

@@ -10,7 +10,7 @@ from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean, c
 from blackstart.copies.twin.console import TwinConsole
 from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
+from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES
 from blackstart.observe.hoststate.losses.logs import best_line
 
 _RELEVANT = {

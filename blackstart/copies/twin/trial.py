@@ -58,7 +58,7 @@ from blackstart.errors import DriverError, Unproven
 from blackstart.model.hosts.races import RaceTestResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.model import (
     FailedCheck,
     HostState,

@@ -39,12 +39,13 @@ from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
 from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.changes_builder import OfflineScope
-from blackstart.observe.hoststate.diagnosis import failed_checks_of, with_diagnoses
-from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import failed_checks_of, with_diagnoses
+from blackstart.observe.hoststate.diagnosing.guest_starts import failed_guest_checks
+from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.baseline_reuse import is_steady, renew_baseline
@@ -56,7 +57,6 @@ from blackstart.observe.hoststate.reading.host_reader import (
     baseline_pause_s,
 )
 from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
-from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
 from blackstart.runtime.redaction import without_secrets
 

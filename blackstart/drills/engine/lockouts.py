@@ -11,7 +11,7 @@ from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.repairs.display import append_fix
 from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
-from blackstart.observe.hoststate.lockout import explain_lockout
+from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
 from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 

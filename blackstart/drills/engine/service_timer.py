@@ -11,8 +11,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.outages.subjects import AT_ONCE, subject
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.outages import TimedHostRead, has_open_outage, time_fault
 from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s

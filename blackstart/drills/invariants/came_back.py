@@ -15,11 +15,18 @@ from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, RecoveryItemResult, assess
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
-from blackstart.observe.hoststate.dns_losses import (
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    RecoveryAssessment,
+    RecoveryItemResult,
+    assess,
+)
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
+from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
+from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
+from blackstart.observe.hoststate.diagnosing.resolver_losses import (
     DnsRegression,
     describe_symptoms,
     dns_losses,
@@ -27,11 +34,8 @@ from blackstart.observe.hoststate.dns_losses import (
 )
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
-from blackstart.observe.hoststate.lockout import explain_lockout
 from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.onsets import with_onsets
-from blackstart.observe.hoststate.startup.lost_races import with_lost_races
 from blackstart.observe.hoststate.storage.failures import DAMAGED
 
 NAME = CAME_BACK

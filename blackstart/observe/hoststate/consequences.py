@@ -7,8 +7,11 @@ from urllib.parse import urlsplit
 
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, Service
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.samples import idle_s_of
 
 

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
-from blackstart.observe.hoststate.lasting_causes import has_lasting_cause
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
+from blackstart.observe.hoststate.diagnosing.persistent_losses import has_lasting_cause
 from blackstart.observe.hoststate.recovery import RecoverySample
 from blackstart.observe.hoststate.restorers import host_idle_s, idle_s
 

@@ -11,9 +11,9 @@ from blackstart.errors import DriverError
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.durations import format_time_left
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
-from blackstart.observe.hoststate.diagnosis import read_causes, with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes, with_diagnoses
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.outages import TimedHostRead

@@ -11,11 +11,11 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.changes import HostStateChanges
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess_in_place
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
-from blackstart.observe.hoststate.startup.lost_races import with_lost_races
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import (
     HostUpgradeFacts,

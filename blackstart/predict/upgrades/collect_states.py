@@ -14,14 +14,14 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.assessment import assess_in_place
+from blackstart.observe.hoststate.diagnosing.assessment import assess_in_place
+from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import EVERYTHING, READ_S, HostStateReader
 from blackstart.observe.hoststate.reading.site_readers import guest_readers, host_readers
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
-from blackstart.observe.hoststate.startup.lost_races import read_lost_races
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s, longest_wait_s
 from blackstart.predict.upgrades import read_rollback
 from blackstart.predict.upgrades.rollback import HostUpgradeFacts

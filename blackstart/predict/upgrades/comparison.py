@@ -7,8 +7,8 @@ from typing import Any
 
 from blackstart.model.results.finding import Finding, FindingImpact, FindingOrigin, Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.subject_base import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects.categories import category_of, known_categories
 

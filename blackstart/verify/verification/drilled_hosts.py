@@ -17,7 +17,7 @@ from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess_in_place
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.drill_losses import stored_states

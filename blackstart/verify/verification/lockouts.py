@@ -11,7 +11,7 @@ from blackstart.model.results.cause import LOCKED_OUT, PROXMOX_API, FindingRootC
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.lockout import explain_lockout, predicted_lockouts
+from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout, predicted_lockouts
 from blackstart.observe.hoststate.model import HostState
 from blackstart.verify.verification.observation import came_back_finding
 from blackstart.verify.verification.stored_states import StoredHostRecord

@@ -14,9 +14,12 @@ from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.finding import CAME_BACK, Finding, GoNoGoDecision, Severity
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparing.tolerances import path_of
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState

@@ -9,7 +9,10 @@ from datetime import datetime, timedelta
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import Finding, is_critical_failure
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.dns_losses import describe_symptoms, group_symptoms
+from blackstart.observe.hoststate.diagnosing.resolver_losses import (
+    describe_symptoms,
+    group_symptoms,
+)
 from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
 from blackstart.verify.verification.observation import (
     HostObservation,

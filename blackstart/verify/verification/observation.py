@@ -12,7 +12,7 @@ from blackstart.model.results.finding import CAME_BACK, Finding, FindingImpact, 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.dns_losses import DnsRegression
+from blackstart.observe.hoststate.diagnosing.resolver_losses import DnsRegression
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.monitors.baseline import MonitoringBaseline
 from blackstart.reports.findings.tracked_finding import TrackedFinding

@@ -21,13 +21,13 @@ from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import rules_for
 from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.consequences import lost_subjects
-from blackstart.observe.hoststate.diagnosis import read_causes
-from blackstart.observe.hoststate.dns_losses import DnsRegression, dns_losses
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
+from blackstart.observe.hoststate.diagnosing.resolver_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
 from blackstart.observe.hoststate.reading.host_reader import PAUSE_S, HostStateReader

@@ -25,8 +25,8 @@ from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.results.finding import CAME_BACK, Finding
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.diagnosis import failed_checks_of
-from blackstart.observe.hoststate.guests.predicted import failed_guest_checks
+from blackstart.observe.hoststate.diagnosing.boot_causes import failed_checks_of
+from blackstart.observe.hoststate.diagnosing.guest_starts import failed_guest_checks
 from blackstart.reports.findings.drill_runs import read_summary, time_span
 from blackstart.reports.findings.store import (
     FindingStore,

@@ -14,8 +14,11 @@ from fnmatch import fnmatchcase
 
 from blackstart.drivers import sections
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.model import HostState
 
 _REMOVING = {"remove", "purge", "autoremove", "autopurge"}

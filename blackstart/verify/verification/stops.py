@@ -21,9 +21,9 @@ from blackstart.model.results.finding import LEFT_STOPPED, Finding, FindingImpac
 from blackstart.model.results.fixes import chain
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import STOPPED, StateRegression, join_first_names
 from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.guests.commands import on_its_node, run_inside
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState

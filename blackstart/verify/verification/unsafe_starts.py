@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from blackstart.model.repairs.starts import withhold_start
 from blackstart.model.results.finding import Finding, is_critical_failure
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.predictions import ABSENT_MOUNT_CHECKS
+from blackstart.observe.hoststate.diagnosing.predictions import ABSENT_MOUNT_CHECKS
 
 STORAGE_CHECKS = frozenset(
     (

@@ -1,8 +1,8 @@
 """States of a service that kept running through a fault."""
 
+from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import MountedFilesystemState, ServiceDirectoryState
-from blackstart.observe.hoststate.onsets import with_onsets
 from tests.support.states.behaviour_states import APP, judge
 
 NAS = frozenset({"nas", "192.0.2.20"})

@@ -1,8 +1,8 @@
 """Builders of host states with behaviour. Every read is at the time ``NOW``."""
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import boot, unit, units

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     OsVersion,

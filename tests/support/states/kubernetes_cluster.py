@@ -5,8 +5,8 @@ import time
 from dataclasses import dataclass, field
 from unittest.mock import patch
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.kubernetes.probe import api, main, node
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,

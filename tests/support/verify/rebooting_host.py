@@ -55,7 +55,9 @@ class Host:
             "PAUSE_S": 0,
         }.items():
             monkeypatch.setattr(reboots, name, value)
-        monkeypatch.setattr("blackstart.observe.hoststate.diagnosis.read_logs", lambda *_: {})
+        monkeypatch.setattr(
+            "blackstart.observe.hoststate.diagnosing.boot_causes.read_logs", lambda *_: {}
+        )
 
     def sleep(self, seconds):
         self.slept_s += seconds

@@ -281,7 +281,7 @@ def scripted_home(path, kind=Home):
         ),
         "verify.verification.reboots.read_change_times": lambda _, name: home.host(name).changed_at,
         "verify.verification.reboots.time": VirtualTime(),
-        "observe.hoststate.diagnosis.read_logs": lambda *_: {},
+        "observe.hoststate.diagnosing.boot_causes.read_logs": lambda *_: {},
         "observe.hoststate.reading.host_reader.HostStateReader._read": lambda reader, *_: (
             home.read_state(reader.host)
         ),

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.loader.stored import DamagedFile, UnusableFile
 from blackstart.model.results.finding import FindingOrigin
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files

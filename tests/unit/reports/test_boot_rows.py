@@ -1,7 +1,7 @@
 """The rows of a verdict count only what was judged, and claim only the times that were seen."""
 
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import SystemdState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
 from blackstart.reports.questions import RecoveryMeasurements

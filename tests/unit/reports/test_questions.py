@@ -13,7 +13,7 @@ from blackstart.model.results.host_comparison import HostStateDiff, HostStateDif
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import ContainerState, MountedFilesystemState
 from blackstart.practice.rack.demo.drills import DEFECTS
 from blackstart.predict.forecast.expectation import ExplainedForecast

@@ -43,7 +43,7 @@ from blackstart.drivers import sections
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError
 from blackstart.observe.hoststate.agent.jobs import READ_HANGS, TIMED_OUT
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
+from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES
 from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState

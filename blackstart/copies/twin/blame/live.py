@@ -13,7 +13,7 @@ from blackstart.copies.twin.blame.services import services_behind
 from blackstart.copies.twin.blame.usage import HostResourcesInUse, read_usage, resolve
 from blackstart.copies.twin.loss import TwinRegression
 from blackstart.drivers.base import CommandRunner
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.model import HostState
 
 Resolver = Callable[[Collection[str]], Mapping[str, Sequence[str]]]

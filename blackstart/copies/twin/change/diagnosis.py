@@ -17,7 +17,7 @@ from blackstart.copies.twin.upgrade.transport import NOT_A_SOURCE
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.ssh.connection import ConnectTimeout
 from blackstart.errors import DriverError, TimedOut, Unproven
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES
+from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES
 from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.predict.upgrades import job_log
 from blackstart.runtime.echoes import without_excerpts

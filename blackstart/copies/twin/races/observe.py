@@ -20,9 +20,9 @@ from blackstart.copies.twin.races.model import (
 )
 from blackstart.model.hosts.races import NAMES
 from blackstart.model.hosts.units import mount_unit
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.errors import new_errors
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, join_first_names
+from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES, RecoveryAssessment
 from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState

@@ -46,8 +46,8 @@ from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import UNIT_PREFIX, DeadManTimer
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.site.hosting import node_of
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.reading.site_readers import reader_for
 from blackstart.observe.hoststate.recovery import (
     RecoverySample,

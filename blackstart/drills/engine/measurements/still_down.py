@@ -17,7 +17,7 @@ from blackstart.model.results.still_down import STEP, StillDown
 from blackstart.model.results.sudo import for_login_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.down_services import down_items, recovery_fix
+from blackstart.observe.hoststate.diagnosing.down_services import down_items, recovery_fix
 from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.pace import paced

@@ -19,7 +19,7 @@ from blackstart.copies.twin.loss import (
     TwinRegression,
 )
 from blackstart.copies.twin.upgrade import findings as upgrade_findings
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from tests.support.copies import twin_states
 from tests.support.copies.twin_findings import BASELINE, EQUAL, trial

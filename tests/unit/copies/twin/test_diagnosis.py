@@ -8,7 +8,7 @@ from blackstart.copies.twin.diagnosis import with_diagnosis
 from blackstart.copies.twin.estimate import describe_estimate, save_duration
 from blackstart.model.repairs.units import restart_units
 from blackstart.model.results.fixes import Fix, until_next_boot
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.model import FailedCheck
 from tests.support.copies.twin_states import FAILED, UNITS, baseline, snapshot
 

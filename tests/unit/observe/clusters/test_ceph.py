@@ -20,7 +20,7 @@ from blackstart.observe.clusters.rules import (
     lost_redundancy,
     rulings_for,
 )
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.drills import guard_inputs
 from tests.support.hosts.local_runner import LocalRunner, tool

@@ -21,7 +21,7 @@ from blackstart.observe.clusters.kinds.proxmox import KIND
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.quorum import find_quorum_wait
 from blackstart.observe.clusters.rules import MemberLossOutcome, find_cluster_problems, rulings_for
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.practice.simulation.snapshot import observed
 from blackstart.reports.verify import VerifyReport, lines
 from blackstart.verify.verification.clusters import end_of_maintenance, without_repeated_findings

@@ -12,8 +12,8 @@ import pytest
 from blackstart.drivers.base import CommandResult
 from blackstart.observe.clusters.kinds import md_array, zfs_pool
 from blackstart.observe.clusters.script import cluster_sections
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.reading.host_reader import TOKEN, HostStateReader
 from tests.support.hosts.local_runner import tool
 

@@ -13,7 +13,7 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.reading.kubernetes_node import KubernetesReader, describe_node

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, ServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
 from blackstart.observe.hoststate.model import RunningContainer, SystemdState
 from blackstart.observe.hoststate.outages import TimedHostRead, time_boot, time_fault

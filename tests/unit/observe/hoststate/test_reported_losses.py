@@ -13,10 +13,10 @@ from blackstart.copies.twin.loss import CLAIMS, UPGRADE_CLAIMS, UPGRADE_KEEPS
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.model.results.finding import FindingOrigin
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate import assessment
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.diagnosing import assessment
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.subject_base import HostStateTopicGroup
 from blackstart.observe.hoststate.subjects import SUBJECTS, categories
 from blackstart.predict.upgrades import comparison as upgrade_comparison

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     FirewallState,
     ListeningPort,

@@ -10,8 +10,8 @@ from blackstart.model.repairs.display import fix_lines
 from blackstart.model.repairs.drop_ins import retry_start, start_after
 from blackstart.model.repairs.units import SETUP_COMMAND, is_ordinary, restart_units
 from blackstart.model.results.fixes import Fix, for_pasting, is_repair, label_of
-from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.model import (
     ContainerState,
     ScheduledJobFiles,

@@ -7,7 +7,7 @@ import pytest
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.predict.upgrades.comparison import comparison_findings
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import engines

@@ -8,8 +8,8 @@ import pytest
 from blackstart.model.repairs.units import enable_units
 from blackstart.model.results.finding import Severity
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.model import DatabaseServer, FailedCheck
 from blackstart.verify.verification.boot_summary import judge_boot

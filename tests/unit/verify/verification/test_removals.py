@@ -7,8 +7,8 @@ from datetime import date, datetime
 import pytest
 
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.removals import PackageRemoval, find_removals, removal_scripts

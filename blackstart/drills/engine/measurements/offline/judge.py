@@ -19,10 +19,10 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.site.tolerances import OFFLINE_PREFIX
 from blackstart.model.snapshots.differences import is_tolerated
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.comparing.offline import EXPECTED, EXPECTED_REQUEST
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.losses.logs import with_new_error
 

@@ -34,9 +34,9 @@ from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.hosting import node_of
-from blackstart.observe.hoststate.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.changes_builder import OfflineScope
 from blackstart.observe.hoststate.clients.site import site_resolvers
+from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.losses.logs import read_failure_reason, read_logs
 from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s

@@ -16,13 +16,13 @@ from blackstart.errors import DriverError
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.service_target import service_label
 from blackstart.model.results.fixes import is_repair
-from blackstart.observe.hoststate.assessment import (
+from blackstart.observe.hoststate.changes import PROCESS_PARTS
+from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
     services_of,
 )
-from blackstart.observe.hoststate.changes import PROCESS_PARTS
-from blackstart.observe.hoststate.down_services import has_standby, needs_restart
+from blackstart.observe.hoststate.diagnosing.down_services import has_standby, needs_restart
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.service_fixes import restart_fix
 from blackstart.observe.services.choice import is_excluded

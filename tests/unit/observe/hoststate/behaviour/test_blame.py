@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.templates import level_of, message_of, template_digest
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses.logs import LONGEST_LINE, clean
 from blackstart.observe.hoststate.model import (
     DatabaseServer,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from tests.support.states.behaviour_states import APP, connected, host, outcome, service
 from tests.support.states.subject_cases import unit, units

@@ -9,9 +9,9 @@ from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.agent import behaviour_writes
 from blackstart.observe.hoststate.agent.behaviour_roles import WriteCounters
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy, StopPollingDecision, next_step
 from blackstart.observe.hoststate.samples import sample_of

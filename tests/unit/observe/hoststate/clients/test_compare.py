@@ -11,13 +11,13 @@ from blackstart.observe.hoststate.agent import client_network
 from blackstart.observe.hoststate.agent.client_names import ClientDnsResolver
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.clients.model import (
     DnsResolverSettings,
     HostConnectivityState,
 )
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses.logs import explain
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,

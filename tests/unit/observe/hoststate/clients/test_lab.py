@@ -4,8 +4,8 @@ import pytest
 
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.compare_options import Comparing
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from tests.support.common.privileges import need_namespaces

@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from tests.support.states.dns_clients import MIRROR, PUBLIC, ROUTER, client, with_clients
 
 IN_SITE, OUTSIDE = (client({MIRROR: "NOERROR"}, server) for server in (ROUTER, PUBLIC))

@@ -9,14 +9,14 @@ from blackstart.model.repairs.starts import starts_something
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
 from blackstart.observe.hoststate.agent.volumes import read_lost_volumes
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.model import (
     HostServiceBehaviour,
     OutgoingConnection,
     ServiceBehaviour,
 )
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.model import (
     ContainerState,
     FailedCheck,

@@ -3,9 +3,9 @@
 import pytest
 
 from blackstart.model.faults.internet_cut import ALWAYS_LOCAL, InternetCut
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import OfflineScope, StateComparisonOptions
 from blackstart.observe.hoststate.comparing.offline import EXPECTED, EXPECTED_REQUEST
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     ContainerState,

@@ -6,12 +6,12 @@ from unittest.mock import patch
 import pytest
 
 from blackstart.observe.hoststate.agent import request_plan
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.behaviour.blame import _mentions_dns_name
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.losses.grouping import group_by_cause
 from blackstart.observe.hoststate.losses.logs import relevant_lines

@@ -12,8 +12,8 @@ from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import Observed, unknown_fact
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.comparing.compare import StateComparisonOptions, compare
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.compare import compared_ids
 from blackstart.observe.hoststate.guests.model import (

@@ -8,7 +8,7 @@ import pytest
 from blackstart.drills.safety.guards.undeclared import _unhealthy_undeclared
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from tests.support.states.hypervisor_states import BIOS, node, rebooted, vm
 
 

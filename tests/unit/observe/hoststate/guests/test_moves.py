@@ -13,8 +13,8 @@ from blackstart.loader.inventory import parse
 from blackstart.model.repairs.guests import clear_ha_error
 from blackstart.model.results.guest_findings import reconcile_guest_findings
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.comparing.compare import compare
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from blackstart.observe.hoststate.reading import agent_runner

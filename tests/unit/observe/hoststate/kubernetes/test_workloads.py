@@ -2,9 +2,9 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     HostState,
     MountedFilesystemState,

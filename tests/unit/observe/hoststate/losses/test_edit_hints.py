@@ -3,7 +3,7 @@
 import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.previous_boot import EDIT_TIMES, EDITED
 from tests.support.states.host_states import state

@@ -7,7 +7,7 @@ import pytest
 from blackstart.drivers import sections
 from blackstart.observe.collect.host.config_tests import parse_rejected_configs
 from blackstart.observe.collect.host.docker import parse_daemon_config_error
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.model import ContainerState
 from tests.support.hosts.local_runner import LocalRunner, tool

@@ -13,7 +13,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.drivers.libvirt import guest_exec
 from blackstart.errors import Rejected
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.reading.site_readers import guest_readers
 from tests.support.sites.guests_without_ssh import site
 

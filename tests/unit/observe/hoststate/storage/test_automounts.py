@@ -2,11 +2,11 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.model import MountedFilesystemState
-from blackstart.observe.hoststate.onsets import with_onsets
 from tests.support.states.host_states import state
 from tests.support.states.subject_cases import unit, units
 

@@ -5,10 +5,10 @@ import subprocess
 import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.onsets import with_onsets
 from blackstart.observe.hoststate.storage.health import SECTION
 from blackstart.observe.hoststate.subject_base import HostScriptOutput
 from blackstart.observe.hoststate.subjects.mounts import MOUNTS

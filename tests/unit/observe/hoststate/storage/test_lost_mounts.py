@@ -8,8 +8,8 @@ import pytest
 
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.agent import stray_files
-from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.model import (
     FailedCheck,
     MountedFilesystemState,

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
     NetworkMountState,

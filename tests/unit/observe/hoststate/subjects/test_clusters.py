@@ -9,9 +9,9 @@ from blackstart.model.snapshots.cluster import (
     ClusterMemberHealth,
     MachineClusterReport,
 )
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.comparing.gaps import gaps_of
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.reports.questions import RecoveryMeasurements
 from tests.support.states.cluster_states import compare_site, host

@@ -9,7 +9,7 @@ from blackstart.checking.unsaved import save_firewall_rules_fixes
 from blackstart.model.hosts.unsaved import UnsavedFirewallRule
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
     FirewallState,

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.subjects.units import _SH, UNITS
 from tests.support.hosts.local_runner import tool
 from tests.support.states.host_states import state

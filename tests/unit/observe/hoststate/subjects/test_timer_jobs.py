@@ -2,8 +2,8 @@
 
 import pytest
 
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from tests.support.states.behaviour_states import outcome
 from tests.support.states.host_states import state

@@ -8,8 +8,9 @@ import pytest
 
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.agent.behaviour_upcoming import _does_nothing
-from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.stale_files import read_stale_files
 from blackstart.observe.hoststate.losses.logs import messages
 from blackstart.observe.hoststate.model import (
     ContainerState,
@@ -27,7 +28,6 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
 from blackstart.observe.hoststate.samples import sample_of
-from blackstart.observe.hoststate.stale_files import read_stale_files
 from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.states.behaviour_states import APP, host, service

@@ -21,9 +21,9 @@ from collections.abc import Iterable, Iterator
 from blackstart.model.results.questions import PriorFailure, UnrecoveredItem, VerdictCategory
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.clients.without_dns import find_clients_without_dns
+from blackstart.observe.hoststate.diagnosing.verdict_rows import lookups_of
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.model import HostState, ServiceProbeReply
-from blackstart.observe.hoststate.questions import lookups_of
 from blackstart.observe.hoststate.storage.failures import has_failed
 from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount

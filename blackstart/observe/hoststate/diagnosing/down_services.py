@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from blackstart.model.results.fixes import Fix, is_repair
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, SERVICE_PARTS, StateRegression
 from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.service_fixes import restart_fix

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from blackstart.observe import hoststate
-from blackstart.observe.hoststate.predictions import CAUSES
+from blackstart.observe.hoststate.diagnosing.predictions import CAUSES
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from tests.support.checks import (
     check_cases,
@@ -28,7 +28,7 @@ REPORTING_CALLS = {
     *("add_loss", "add_missing", "add_restart_loop", "add_warning", "add_unless_maintained"),
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
-PLUMBING = ("changes_builder:", "diagnosis:_diagnosis_of")
+PLUMBING = ("changes_builder:", "diagnosing.boot_causes:_diagnosis_of")
 REPORTS = 149
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 

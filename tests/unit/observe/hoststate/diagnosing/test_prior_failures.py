@@ -5,7 +5,7 @@ import pytest
 from blackstart import names_resolve
 from blackstart.drills.invariants.rows import HostComparisonResult, judge_row
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import assess
+from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     ContainerState,
     MountedFilesystemState,

@@ -28,26 +28,33 @@ from blackstart.model.results.fixes import (
     until_next_boot,
 )
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.assessment import (
+from blackstart.observe.hoststate.behaviour.blame import question_of
+from blackstart.observe.hoststate.changes import ANY_CONTAINER
+from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
+from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
 )
-from blackstart.observe.hoststate.behaviour.blame import question_of
-from blackstart.observe.hoststate.changes import ANY_CONTAINER
-from blackstart.observe.hoststate.check_evidence import predicts
-from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
-from blackstart.observe.hoststate.guests.predicted import with_start_predictions
+from blackstart.observe.hoststate.diagnosing.check_matching import predicts
+from blackstart.observe.hoststate.diagnosing.guest_starts import with_start_predictions
+from blackstart.observe.hoststate.diagnosing.lockout import LOCKOUT_CHECKS
+from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races, with_lost_races
+from blackstart.observe.hoststate.diagnosing.persistent_losses import (
+    IPV4,
+    has_lasting_cause,
+    moved_addresses,
+)
+from blackstart.observe.hoststate.diagnosing.predictions import (
+    UNSAVED_CHANGE_CHECKS,
+    checks_predicting,
+)
+from blackstart.observe.hoststate.diagnosing.stale_files import read_stale_files
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
-from blackstart.observe.hoststate.lasting_causes import IPV4, has_lasting_cause, moved_addresses
-from blackstart.observe.hoststate.lockout import LOCKOUT_CHECKS
 from blackstart.observe.hoststate.losses.edits import without_edit_hint
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.losses.logs import best_line, read_logs
 from blackstart.observe.hoststate.model import FailedCheck, HostState, ListeningPort
-from blackstart.observe.hoststate.predictions import UNSAVED_CHANGE_CHECKS, checks_predicting
 from blackstart.observe.hoststate.service_fixes import restart_fix, retry_fix, system_units
-from blackstart.observe.hoststate.stale_files import read_stale_files
-from blackstart.observe.hoststate.startup.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.subjects.ports import owner_of_port, sockets_at
 from blackstart.observe.hoststate.subjects.unsaved_changes import (
     describe_unsaved_change,

@@ -22,11 +22,14 @@ from blackstart.model.results.fixes import (
     chain,
     is_repair,
 )
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.service_fixes import (

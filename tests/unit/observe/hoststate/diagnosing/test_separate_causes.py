@@ -7,8 +7,8 @@ import pytest
 
 from blackstart.model.repairs.units import enable_units
 from blackstart.model.site.inventory import Tolerance
-from blackstart.observe.hoststate.assessment import assess
-from blackstart.observe.hoststate.diagnosis import with_diagnoses
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.guests.model import GuestEvent
 from blackstart.observe.hoststate.model import (
     ContainerState,

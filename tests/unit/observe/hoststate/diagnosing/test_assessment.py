@@ -10,11 +10,11 @@ from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.model.repairs.units import enable_units
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import unknown_fact
-from blackstart.observe.hoststate.assessment import EVIDENCE_LINES, assess
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, rules_for
 from blackstart.observe.hoststate.comparing.compare import compare, without_variation
 from blackstart.observe.hoststate.comparing.tolerances import find_tolerance
+from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES, assess
 from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.model import (
     HostState,

@@ -13,7 +13,7 @@ from blackstart.observe.hoststate.clients.model import (
     HostConnectivityState,
     NameLookupResult,
 )
-from blackstart.observe.hoststate.dns_losses import dns_losses
+from blackstart.observe.hoststate.diagnosing.resolver_losses import dns_losses
 from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from blackstart.reports.questions import RecoveryMeasurements
 from blackstart.verify.verification.losses import loss_findings

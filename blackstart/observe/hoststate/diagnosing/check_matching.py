@@ -7,11 +7,14 @@ from collections.abc import Iterable
 
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.catalogue import kinds_of
-from blackstart.observe.hoststate.assessment import services_of
 from blackstart.observe.hoststate.behaviour.blame import upstream_servers
 from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.diagnosing.assessment import services_of
+from blackstart.observe.hoststate.diagnosing.predictions import (
+    DYNAMIC_ADDRESS_CHECK,
+    checks_predicting,
+)
 from blackstart.observe.hoststate.model import FailedCheck, HostState
-from blackstart.observe.hoststate.predictions import DYNAMIC_ADDRESS_CHECK, checks_predicting
 
 _SERVICE_PARTS = ("units", "user_units", "containers", "podman", "ports", "mounts", "directories")
 """The parts whose losses any check may predict, by naming the lost item."""

@@ -27,6 +27,12 @@ from blackstart.observe.hoststate.changes import (
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
+from blackstart.observe.hoststate.diagnosing.prior_failures import prior_failures
+from blackstart.observe.hoststate.diagnosing.verdict_rows import (
+    dns_clients,
+    dns_servers,
+    missing_items,
+)
 from blackstart.observe.hoststate.guests.stopped import FAILED_START
 from blackstart.observe.hoststate.losses.grouping import (
     RegressionCauseGroup,
@@ -36,8 +42,6 @@ from blackstart.observe.hoststate.losses.grouping import (
 )
 from blackstart.observe.hoststate.losses.logs import explain, relevant_lines, with_error_text
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.prior_failures import prior_failures
-from blackstart.observe.hoststate.questions import dns_clients, dns_servers, missing_items
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
 

@@ -1,7 +1,7 @@
 """Every cause that a comparison can name after a boot, with the checks that predict it.
 
 A cause whose evidence exists on the running host needs a check, and each check needs a failing
-example of that cause in ``tests/unit/observe/hoststate/predicted_causes.yaml``. What the checks
+example of that cause in ``tests/unit/observe/hoststate/diagnosing/predicted_causes.yaml``. What the checks
 miss is the cause's limit. A loss is joined only with the checks that are listed for its part.
 """
 
@@ -92,15 +92,15 @@ CAUSES = (
     _cause("units", "a server whose address or upstream's name is gone",
            "subjects.units:_check_unit_health", f"addresses_in_use_are_configured {_EDITED}"),
     _cause("units", "a missing directory in /run or /var/log",
-           "diagnosis:_volatile_directory_advice", f"conditions_of_units_hold {_UNSAVED}",
+           "diagnosing.boot_causes:_volatile_directory_advice", f"conditions_of_units_hold {_UNSAVED}",
            "a log directory in memory looks like one that its service creates"),
-    _cause("units", "a stale PID or lock file", "stale_files:_explain", limit=_BY_SHUTDOWN),
-    _cause("units", "a port that another service has taken", "diagnosis:_port_conflict",
+    _cause("units", "a stale PID or lock file", "diagnosing.stale_files:_explain", limit=_BY_SHUTDOWN),
+    _cause("units", "a port that another service has taken", "diagnosing.boot_causes:_port_conflict",
            "no_stopped_service_takes_a_port no_stopped_container_takes_a_port",
            "the port of an unknown, stopped program is in a configuration that no check reads"),
-    _cause("units", "an address that appears after its server", "diagnosis:_late_address",
+    _cause("units", "an address that appears after its server", "diagnosing.boot_causes:_late_address",
            _LATE_ADDRESS, "the listen addresses of an unknown server are not read"),
-    _cause("units", "a provider that starts after its client", "startup.lost_races:with_lost_races",
+    _cause("units", "a provider that starts after its client", "diagnosing.lost_races:with_lost_races",
            f"{_LATE_MOUNT} shared_network_is_there_first services_wait_for_the_network", _RACE),
     _cause("user_units", "a user without lingering", "subjects.units:_compare_user_units",
            "units_of_users_start_at_boot docker_of_a_user_starts_at_boot"),
@@ -127,7 +127,7 @@ CAUSES = (
     _cause("podman", "a container that is not started",
            "subjects.containers:_add_stopped_podman_container", "podman_starts_its_containers"),
     _cause("engines", "a container that has another address",
-           "subjects.containers:_compare_peers diagnosis:_moved_container "
+           "subjects.containers:_compare_peers diagnosing.boot_causes:_moved_container "
            "subjects.firewall:_compare_forwards_to_containers", DYNAMIC_ADDRESS_CHECK),
     _cause("workloads", "a Kubernetes node or workload that is not ready",
            "subjects.workloads:compare_node subjects.workloads:compare_workload "

@@ -3,14 +3,14 @@
 import pytest
 
 from blackstart.model.hosts.races import NETWORK
-from blackstart.observe.hoststate.assessment import assess
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.model import ContainerState
-from blackstart.observe.hoststate.startup.lost_races import (
+from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.diagnosing.lost_races import (
     BootRaceAnalysis,
     read_lost_races,
     with_lost_races,
 )
+from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.hoststate.startup.timeline import parse_timeline
 from tests.support.states.behaviour_states import APP, NOW, connected, host, service
 from tests.support.states.host_states import state as host_state

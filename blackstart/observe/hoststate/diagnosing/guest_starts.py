@@ -9,7 +9,10 @@ from blackstart.model.results.finding import Finding, FindingOrigin, is_critical
 from blackstart.model.results.fixes import Fix, chain, is_repair
 from blackstart.model.results.guest_findings import GUEST_STORAGE_CHECKS
 from blackstart.model.site.census import to_label
-from blackstart.observe.hoststate.assessment import CauseWithRegressions, RecoveryAssessment
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState

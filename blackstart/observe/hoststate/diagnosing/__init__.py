@@ -1,0 +1,1 @@
+"""Turn differences into findings with causes and fixes."""
