@@ -19,7 +19,7 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.site.inventory import Node
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.hoststate.guests.stopped import SCRIPTED_START_S
-from blackstart.observe.hoststate.waiting import boot_budget_s
+from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
 from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
 from blackstart.ui.waits import WaitLog, wait_log

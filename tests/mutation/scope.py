@@ -26,7 +26,7 @@ AREAS = {
             "diagnosing/assessment",
             "comparing/tolerances",
         ),
-        *_modules("observe/hoststate", "recovery", "subjects/*"),
+        *_modules("observe/hoststate", "waiting/wait_policy", "subjects/*"),
         *_modules("copies/twin", "judge", "comparison", "findings", "hosted"),
     ),
     "consent": (

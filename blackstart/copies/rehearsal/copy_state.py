@@ -21,15 +21,15 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import NEEDS_NETWORK, RUNNING, HostStateReader
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.samples import sample_of
+from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
-from blackstart.observe.hoststate.samples import sample_of
-from blackstart.observe.hoststate.waiting import LOGIN
+from blackstart.observe.hoststate.waiting.waiter import LOGIN
 
 _NEIGHBOURS = " ".join(["cat /proc/net/arp", *resolvers.FILES])
 

@@ -39,13 +39,13 @@ from blackstart.observe.hoststate.reading.host_reader import (
     NEEDS_NETWORK,
     HostStateReader,
 )
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.samples import sample_of
+from blackstart.observe.hoststate.waiting.wait_policy import (
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
-from blackstart.observe.hoststate.samples import sample_of
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 

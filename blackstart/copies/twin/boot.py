@@ -40,7 +40,8 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
 from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.samples import sample_of
+from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
     RecoveryWaitPolicy,
@@ -48,7 +49,6 @@ from blackstart.observe.hoststate.recovery import (
     next_step,
     unchanged_since,
 )
-from blackstart.observe.hoststate.samples import sample_of
 from blackstart.pace import paced
 
 POLL_S = 1.0

@@ -15,7 +15,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.storage.readers import fails_during_outage
-from blackstart.observe.hoststate.waiting import TimestampedHostState
+from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
 
 
 def clock_offset(read: TimestampedHostState, earlier: float | None = None) -> float | None:

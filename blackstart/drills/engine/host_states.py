@@ -56,8 +56,8 @@ from blackstart.observe.hoststate.reading.host_reader import (
     HostStateReader,
     baseline_pause_s,
 )
-from blackstart.observe.hoststate.recovery import PollAgainDecision, RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, TimestampedHostState
+from blackstart.observe.hoststate.waiting.wait_policy import PollAgainDecision, RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, TimestampedHostState
 from blackstart.runtime.redaction import without_secrets
 
 FORMAT = 6

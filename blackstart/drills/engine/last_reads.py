@@ -8,7 +8,7 @@ from typing import NamedTuple
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.waiting import TimestampedHostState
+from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
 from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.model import HostServices
 from blackstart.pace import paced

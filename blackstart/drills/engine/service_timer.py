@@ -13,9 +13,13 @@ from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.outages.subjects import AT_ONCE, subject
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.outages import TimedHostRead, has_open_outage, time_fault
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
+from blackstart.observe.hoststate.waiting.outage_times import (
+    TimedHostRead,
+    has_open_outage,
+    time_fault,
+)
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 
 PAUSE_S = 2.0
 CONFIRM_PAUSE_S = 5.0

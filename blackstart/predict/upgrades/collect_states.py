@@ -21,8 +21,12 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import EVERYTHING, READ_S, HostStateReader
 from blackstart.observe.hoststate.reading.site_readers import guest_readers, host_readers
-from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s, longest_wait_s
+from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting.waiter import (
+    HostRecoveryWaiter,
+    boot_budget_s,
+    longest_wait_s,
+)
 from blackstart.predict.upgrades import read_rollback
 from blackstart.predict.upgrades.rollback import HostUpgradeFacts
 

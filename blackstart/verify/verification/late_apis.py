@@ -15,7 +15,7 @@ from blackstart.model.outages.subjects import AT_ONCE, host_batch_count
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting import boot_budget_s
+from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
 from blackstart.pace import paced
 from blackstart.verify.verification.observation import HostObservationRequest
 from blackstart.verify.verification.previous_boot import CurrentBoot, read_boot

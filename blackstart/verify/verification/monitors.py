@@ -30,7 +30,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.text import join_with_and
-from blackstart.observe.hoststate.waiting import boot_budget_s
+from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
 from blackstart.observe.monitors.baseline import MonitoringBaseline, critical_alerts, take_baseline
 from blackstart.observe.monitors.compare import (
     ATTRIBUTABLE_S,

@@ -19,7 +19,7 @@ from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting import LoginLost, longest_wait_s
+from blackstart.observe.hoststate.waiting.waiter import LoginLost, longest_wait_s
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.tracked_finding import TrackedFinding

@@ -24,15 +24,15 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import rules_for
 from blackstart.observe.hoststate.comparing.compare import without_variation
-from blackstart.observe.hoststate.consequences import lost_subjects
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
 from blackstart.observe.hoststate.diagnosing.resolver_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
-from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
 from blackstart.observe.hoststate.reading.host_reader import PAUSE_S, HostStateReader
-from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
+from blackstart.observe.hoststate.waiting.blocked_services import lost_subjects
+from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead, time_boot
+from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced
 from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops

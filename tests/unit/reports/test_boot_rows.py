@@ -3,7 +3,7 @@
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import SystemdState
-from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
+from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead, time_boot
 from blackstart.reports.questions import RecoveryMeasurements
 from tests.support.states.hypervisor_states import container, node, rebooted, vm
 

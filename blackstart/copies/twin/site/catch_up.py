@@ -49,7 +49,7 @@ from blackstart.model.site.hosting import node_of
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.reading.site_readers import reader_for
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.wait_policy import (
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,

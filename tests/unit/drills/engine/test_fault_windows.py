@@ -9,7 +9,7 @@ from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.loader.inventory import parse
 from blackstart.observe.hoststate.model import ContainerState, HostState
-from blackstart.observe.hoststate.waiting import TimestampedHostState
+from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
 from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.came_back import judge_host

@@ -39,7 +39,7 @@ from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.losses.logs import read_failure_reason, read_logs
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter, boot_budget_s
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.model import HostServices
 

@@ -21,8 +21,8 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeReply,
     ServiceProbeRequest,
 )
-from blackstart.observe.hoststate.recovery import RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting import HostRecoveryWaiter
+from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter
 from tests.support.states.behaviour_states import APP, holding, host, service
 from tests.support.states.host_states import address, volume
 from tests.support.states.hypervisor_states import node, vm

@@ -10,7 +10,7 @@ from blackstart.observe.hoststate.model import (
     MountedFilesystemState,
     ServiceDirectoryState,
 )
-from blackstart.observe.hoststate.outages import TimedHostRead, time_boot
+from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead, time_boot
 from tests.support.states.host_states import state
 from tests.support.states.kubernetes_cluster import Cluster, ago
 

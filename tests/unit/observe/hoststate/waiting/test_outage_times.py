@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState, HypervisorState
 from blackstart.observe.hoststate.model import RunningContainer, SystemdState
-from blackstart.observe.hoststate.outages import TimedHostRead, time_boot, time_fault
+from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead, time_boot, time_fault
 from tests.support.states.host_states import state
 from tests.support.states.outage_states import BEFORE, FAULT_AT, READ_S, host
 

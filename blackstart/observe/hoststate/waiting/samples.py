@@ -8,8 +8,8 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     RecoveryAssessment,
 )
 from blackstart.observe.hoststate.diagnosing.persistent_losses import has_lasting_cause
-from blackstart.observe.hoststate.recovery import RecoverySample
-from blackstart.observe.hoststate.restorers import host_idle_s, idle_s
+from blackstart.observe.hoststate.waiting.idle_time import host_idle_s, idle_s
+from blackstart.observe.hoststate.waiting.wait_policy import RecoverySample
 
 
 def idle_s_of(loss: CauseWithRegressions, result: RecoveryAssessment) -> float:

@@ -21,7 +21,7 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.diagnosing.assessment import assess_in_place
 from blackstart.observe.hoststate.model import OsVersion, SystemdState, SystemdUnit
-from blackstart.observe.hoststate.waiting import LoginLost
+from blackstart.observe.hoststate.waiting.waiter import LoginLost
 from blackstart.predict.upgrades.collect_states import _read_after_upgrade
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.verify.verification import reboots

@@ -16,9 +16,10 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes, with_diagnoses
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.outages import TimedHostRead
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead
+from blackstart.observe.hoststate.waiting.samples import sample_of
+from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
     RecoveryWaitPolicy,
@@ -26,7 +27,6 @@ from blackstart.observe.hoststate.recovery import (
     certain_losses,
     next_step,
 )
-from blackstart.observe.hoststate.samples import sample_of
 
 LOGIN = "login"
 """The item that is missing in a read that failed altogether."""

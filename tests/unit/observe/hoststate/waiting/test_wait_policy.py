@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.observe.hoststate.changes import RecoveryPendingReason
-from blackstart.observe.hoststate.recovery import (
+from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
     RecoveryWaitPolicy,

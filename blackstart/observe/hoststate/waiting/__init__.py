@@ -1,0 +1,1 @@
+"""Decide when to read a recovering host again, and when to stop."""
