@@ -13,8 +13,8 @@ from blackstart.observe.hoststate.model import ServiceProbeExchange, ServiceProb
 from blackstart.observe.hoststate.subjects.answers import parse_answer
 from tests.support.servers.tls_server import Authority
 from tests.support.states.host_states import state
-from tests.unit.observe.hoststate import greeting_server as recorded
-from tests.unit.observe.hoststate.greeting_server import HANDSHAKE, replay
+from tests.unit.observe.hoststate.agent import greeting_server as recorded
+from tests.unit.observe.hoststate.agent.greeting_server import HANDSHAKE, replay
 
 HEALTHY = [
     ("smtp", recorded.POSTFIX, []),
