@@ -21,7 +21,6 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import NEEDS_NETWORK, RUNNING, HostStateReader
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
@@ -29,7 +28,7 @@ from blackstart.observe.hoststate.waiting.wait_policy import (
     StopPollingDecision,
     next_step,
 )
-from blackstart.observe.hoststate.waiting.waiter import LOGIN
+from blackstart.observe.hoststate.waiting.waiter import LOGIN, sample_of
 
 _NEIGHBOURS = " ".join(["cat /proc/net/arp", *resolvers.FILES])
 

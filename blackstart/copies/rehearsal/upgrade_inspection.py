@@ -7,10 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from blackstart.copies.rehearsal.backup_losses import logs_network_error
-from blackstart.copies.rehearsal.copy_facts import (
-    AGENT_SILENT,
-    find_copy_problems,
-)
+from blackstart.copies.rehearsal.copy_facts import AGENT_SILENT, find_copy_problems
 from blackstart.copies.rehearsal.copy_shell import UnmarkedGuestError
 from blackstart.copies.rehearsal.copy_state import assess_copy
 from blackstart.copies.rehearsal.upgrade_model import (
@@ -39,13 +36,13 @@ from blackstart.observe.hoststate.reading.host_reader import (
     NEEDS_NETWORK,
     HostStateReader,
 )
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     RecoverySample,
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
+from blackstart.observe.hoststate.waiting.waiter import sample_of
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
 

@@ -12,9 +12,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.diagnosing.assessment import CauseWithRegressions
-from blackstart.predict.upgrades.job_log import (
-    join_last_lines,
-)
+from blackstart.predict.upgrades.job_log import join_last_lines
 from blackstart.predict.upgrades.model import PendingGuestUpgrade
 
 JUDGEMENT = UPGRADE_JUDGEMENT

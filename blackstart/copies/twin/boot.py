@@ -11,23 +11,14 @@ from dataclasses import dataclass, field, replace
 from textwrap import shorten
 
 from blackstart.copies.twin import judge, probes
-from blackstart.copies.twin.blame.examiner import (
-    TwinFailureDiagnoser,
-    clean,
-)
+from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean
 from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
 from blackstart.copies.twin.diagnosis import with_diagnosis
 from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
 from blackstart.copies.twin.judge import CALM_S, DEAD_END_S, IDLE_S, PreLoginObservation, no_login
-from blackstart.copies.twin.loss import (
-    BOOTS,
-    REBOOTS,
-    SLOW,
-    TwinLimitation,
-    TwinRegression,
-)
+from blackstart.copies.twin.loss import BOOTS, REBOOTS, SLOW, TwinLimitation, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.copies.twin.states import LONE_TWIN_PARTS, BootStateReader
 from blackstart.copies.twin.stuck import with_console
@@ -40,7 +31,6 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
 from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
@@ -49,6 +39,7 @@ from blackstart.observe.hoststate.waiting.wait_policy import (
     next_step,
     unchanged_since,
 )
+from blackstart.observe.hoststate.waiting.waiter import sample_of
 from blackstart.pace import paced
 
 POLL_S = 1.0

@@ -10,15 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 
-from blackstart.copies.twin import (
-    emulator,
-    generic_kernel,
-    hardware,
-    judge,
-    probes,
-    screen,
-    stored,
-)
+from blackstart.copies.twin import emulator, generic_kernel, hardware, judge, probes, screen, stored
 from blackstart.copies.twin.blame.examiner import OTHER_PROCESSOR
 from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.blocks import DiskBlockCache

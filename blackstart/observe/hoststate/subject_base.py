@@ -13,10 +13,7 @@ from typing import Any
 from blackstart.drivers.sections import ScriptSection, ScriptSectionOutput
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    NOT_READ,
-    StateReadError,
-)
+from blackstart.observe.hoststate.model import NOT_READ, StateReadError
 
 Lines = tuple[str, ...]
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d")

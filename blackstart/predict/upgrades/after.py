@@ -17,10 +17,7 @@ from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
 from blackstart.predict.upgrades import comparison
-from blackstart.predict.upgrades.rollback import (
-    HostUpgradeFacts,
-    kernel_rollback,
-)
+from blackstart.predict.upgrades.rollback import HostUpgradeFacts, kernel_rollback
 from blackstart.predict.upgrades.run import (
     KEPT,
     NEW_KERNEL,
@@ -28,12 +25,7 @@ from blackstart.predict.upgrades.run import (
     format_time,
     is_wholly_unreadable,
 )
-from blackstart.predict.upgrades.store import (
-    STATES,
-    PreUpgradeState,
-    load_state,
-    save_state,
-)
+from blackstart.predict.upgrades.store import STATES, PreUpgradeState, load_state, save_state
 from blackstart.runtime.directories import site_path
 
 

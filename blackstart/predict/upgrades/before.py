@@ -17,21 +17,14 @@ from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects import SUBJECTS
-from blackstart.predict.upgrades.rollback import (
-    HostUpgradeFacts,
-)
+from blackstart.predict.upgrades.rollback import HostUpgradeFacts
 from blackstart.predict.upgrades.run import (
     KEPT,
     UpgradeVerifyRun,
     format_time,
     is_wholly_unreadable,
 )
-from blackstart.predict.upgrades.store import (
-    STATES,
-    PreUpgradeState,
-    load_state,
-    save_state,
-)
+from blackstart.predict.upgrades.store import STATES, PreUpgradeState, load_state, save_state
 from blackstart.runtime.directories import site_path
 
 SAME_EVENING = timedelta(hours=12)

@@ -1,19 +1,23 @@
 """The program that reads a host's answers, databases and directories, on the host itself.
 
-``observe.hoststate.reading.agent_runner`` sends these modules over the login's standard input, so nothing is
-installed or written. They need Python 3.9 and only its standard library, and print counts and
-digests as JSON.
+``reading.agent_runner`` sends these modules over the login's standard input, so nothing is written.
+They need only Python 3.9's standard library, and print counts and digests as JSON.
 
-- ``main`` runs the steps, each as ``jobs`` in child processes with a timeout.
-- ``services`` finds what runs, with ``processes``, ``containers``, ``pods`` and ``mounts``.
-- ``request_plan``: ``listeners`` and ``web_servers`` identify each listener and choose its
-  requests, which ``web`` and ``protocols`` send. ``actions`` marks the paths that must get none.
-  ``greetings`` identifies the servers that get only a greeting, which ``dialogues`` exchanges.
-  ``dns_servers`` reads a DNS server's configuration, from which ``dns_questions`` takes names.
-- ``data``: ``directories`` finds the directories in use, ``walk`` counts their files, ``disks``
-  spares sleeping disks, and ``databases`` measures the database servers.
+- ``main`` runs the steps as ``jobs`` with timeouts; ``messages`` has the types of its input.
+- ``services`` finds what runs: ``processes``, ``supervisors``, ``containers`` and ``pods``.
+- ``request_plan`` sends requests with ``web``, ``protocols`` and ``dialogues``. ``listeners``,
+  ``web_servers`` and ``greetings`` choose them; ``actions`` and ``skipped_listeners`` omit some.
+- ``dns_servers`` reads a ``dns_config`` with ``dns_bind``, ``dns_coredns``, ``dns_dnsmasq`` or
+  ``dns_unbound``, from which ``dns_questions`` takes names.
+- ``data`` measures ``databases``, ``sqlite`` files and ``directories``, which ``settings`` and
+  ``shares`` may name, and whose files ``walk`` counts. ``disks`` and ``pools`` spare idle disks.
+- Storage: ``mounts``, ``network_mounts``, ``stray_files`` and ``volumes``.
+- ``daemons``, ``sockets`` and ``accounts`` read the state of daemons, and who has access.
+- ``deferred`` and ``boot_jobs`` read scheduled jobs, with ``crontabs`` and ``shell_commands``.
+- ``unsaved`` finds what a boot resets: ``permissions``, ``saved_network``, ``saved_settings``.
+- ``behaviour`` observes each service: ``behaviour_processes``, ``behaviour_roles``,
+  ``behaviour_network``, ``behaviour_sockets``, ``behaviour_logs``, ``behaviour_writes``,
+  ``behaviour_blocked``, ``behaviour_evidence`` and ``behaviour_upcoming``.
 - ``clients`` repeats what the host and its containers do as clients: ``client_plan`` chooses from
-  the ``client_targets``, ``client_names`` and ``client_network`` test them, and ``client_setup``
-  reads what a repair needs to know.
-- ``network_mounts`` checks the host's own network mounts.
+  ``client_targets``, ``client_names`` and ``client_network`` test, ``client_setup`` serves fixes.
 """

@@ -26,10 +26,7 @@ from blackstart.observe.hoststate.agent.processes import (
     list_processes,
     listening_sockets,
 )
-from blackstart.observe.hoststate.agent.shares import (
-    read_ganesha_exports,
-    read_smb_shares,
-)
+from blackstart.observe.hoststate.agent.shares import read_ganesha_exports, read_smb_shares
 
 LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104
 EPHEMERAL_PORTS = range(32768, 61000)

@@ -1,7 +1,7 @@
 """Check that a host and its containers can still do what they did as clients.
 
-``agent/clients.py`` takes the measurements, and ``model`` has their records. ``names``, ``paths``
-and ``servers`` each compare one aspect; ``pair`` holds one client in both states. ``internet``
-recognises an outage beyond the site, and ``isolation`` the limits of a twin. ``repairs`` builds the
-fixes, and ``site`` answers the questions of other packages.
+``agent/clients.py`` takes the measurements, and ``model`` has their records. ``names``, ``paths``,
+``servers`` and ``public_resolvers`` compare a ``pair`` of them. ``internet`` recognises an outage
+beyond the site, and ``isolation`` the limits of a twin. ``repairs`` and ``routing_fixes`` build the
+fixes. ``site`` and ``without_dns`` summarise one state for other packages.
 """

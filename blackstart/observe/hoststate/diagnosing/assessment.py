@@ -65,7 +65,7 @@ class CauseWithRegressions:
         other_paths: The paths of the other ports, units and containers among its consequences.
         onset: How far into a drill's outage it began.
         predicted_by: The checks that had failed for its service before the reboot.
-        is_diagnosed: Whether a rule of ``diagnosis`` has found its cause.
+        is_diagnosed: Whether a rule of ``boot_causes`` has found its cause.
     """
 
     problem: StateRegression

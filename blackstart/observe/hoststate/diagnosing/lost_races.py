@@ -17,11 +17,7 @@ from blackstart.model.hosts.races import NAMES, NETWORK, StartupRace, StartupRac
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.repairs.drop_ins import can_delay, start_after
 from blackstart.model.repairs.units import is_needed_for_login
-from blackstart.model.results.fixes import (
-    Fix,
-    chain,
-    is_repair,
-)
+from blackstart.model.results.fixes import Fix, chain, is_repair
 from blackstart.observe.hoststate.behaviour.blame import blame
 from blackstart.observe.hoststate.behaviour.errors import RETRY_S, new_errors
 from blackstart.observe.hoststate.changes import StateRegression

@@ -1,7 +1,7 @@
 """Every cause that a comparison can name after a boot, with the checks that predict it.
 
 A cause whose evidence exists on the running host needs a check, and each check needs a failing
-example of that cause in ``tests/unit/observe/hoststate/diagnosing/predicted_causes.yaml``. What the checks
+example of that cause in ``predicted_causes.yaml``, beside this module's tests. What the checks
 miss is the cause's limit. A loss is joined only with the checks that are listed for its part.
 """
 
@@ -15,7 +15,7 @@ class Cause(NamedTuple):
 
     Attributes:
         part: The part of the state whose loss it explains.
-        reporters: The functions that report it, as ``MODULE:FUNCTION`` below this package.
+        reporters: The functions that report it, as ``MODULE:FUNCTION`` below ``hoststate``.
         checks: The checks that predict it.
         limit: Which cases those checks miss, or why the cause cannot be predicted.
     """
@@ -85,22 +85,27 @@ CAUSES = (
     _cause("units", "a timer without a first trigger", "subjects.units:_add_idle_timer",
            "timers_fire_after_a_boot"),
     _cause("units", "a unit that fails, or restarts in a loop",
-           "subjects.units:_check_unit_health comparing.compare:_add_restart_loops subjects.timer_jobs:add_failed_job",
-           _CAN_START, _NEEDS_START),
+           "subjects.units:_check_unit_health comparing.compare:_add_restart_loops "
+           "subjects.timer_jobs:add_failed_job", _CAN_START, _NEEDS_START),
     _cause("units", "a unit whose settings were edited", "subjects.units:_check_unit_health",
            "services_accept_their_settings no_unit_file_waits_for_a_reload", _VALID_EDIT),
     _cause("units", "a server whose address or upstream's name is gone",
            "subjects.units:_check_unit_health", f"addresses_in_use_are_configured {_EDITED}"),
     _cause("units", "a missing directory in /run or /var/log",
-           "diagnosing.boot_causes:_volatile_directory_advice", f"conditions_of_units_hold {_UNSAVED}",
+           "diagnosing.boot_causes:_volatile_directory_advice",
+           f"conditions_of_units_hold {_UNSAVED}",
            "a log directory in memory looks like one that its service creates"),
-    _cause("units", "a stale PID or lock file", "diagnosing.stale_files:_explain", limit=_BY_SHUTDOWN),
-    _cause("units", "a port that another service has taken", "diagnosing.boot_causes:_port_conflict",
+    _cause("units", "a stale PID or lock file", "diagnosing.stale_files:_explain",
+           limit=_BY_SHUTDOWN),
+    _cause("units", "a port that another service has taken",
+           "diagnosing.boot_causes:_port_conflict",
            "no_stopped_service_takes_a_port no_stopped_container_takes_a_port",
            "the port of an unknown, stopped program is in a configuration that no check reads"),
-    _cause("units", "an address that appears after its server", "diagnosing.boot_causes:_late_address",
-           _LATE_ADDRESS, "the listen addresses of an unknown server are not read"),
-    _cause("units", "a provider that starts after its client", "diagnosing.lost_races:with_lost_races",
+    _cause("units", "an address that appears after its server",
+           "diagnosing.boot_causes:_late_address", _LATE_ADDRESS,
+           "the listen addresses of an unknown server are not read"),
+    _cause("units", "a provider that starts after its client",
+           "diagnosing.lost_races:with_lost_races",
            f"{_LATE_MOUNT} shared_network_is_there_first services_wait_for_the_network", _RACE),
     _cause("user_units", "a user without lingering", "subjects.units:_compare_user_units",
            "units_of_users_start_at_boot docker_of_a_user_starts_at_boot"),
@@ -169,7 +174,8 @@ CAUSES = (
     _cause("answers", "an upstream that has moved", "subjects.answers:_compare_answers",
            f"{DYNAMIC_ADDRESS_CHECK} {_EDITED}", _ELSEWHERE),
     _cause("answers", "another answer to a request",
-           "subjects.answers:_compare_answers subjects.forwarders:_report_change", limit=_VALID_EDIT),
+           "subjects.answers:_compare_answers subjects.forwarders:_report_change",
+           limit=_VALID_EDIT),
     _cause("answers", "lost leases or dynamic DNS records",
            "subjects.answers:_compare_leased_names subjects.dynamic_names:compare_dynamic_names",
            limit="clients may register again, and only the boot shows whether they do"),

@@ -10,10 +10,7 @@ from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.guests.stopped import compare_stopped
-from blackstart.observe.hoststate.model import (
-    HostState,
-    StateReadErrorKind,
-)
+from blackstart.observe.hoststate.model import HostState, StateReadErrorKind
 
 
 def guests_of(state: HostState) -> dict[str, GuestState]:

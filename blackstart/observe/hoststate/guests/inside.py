@@ -13,11 +13,7 @@ from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.losses.logs import explain
-from blackstart.observe.hoststate.model import (
-    HostState,
-    StateReadErrorKind,
-    error_reason,
-)
+from blackstart.observe.hoststate.model import HostState, StateReadErrorKind, error_reason
 
 Compare = Callable[[HostState, HostState, StateComparisonOptions], HostStateChanges]
 START_S = 60

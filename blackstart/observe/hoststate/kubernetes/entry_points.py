@@ -17,6 +17,8 @@ from blackstart.observe.hoststate.kubernetes.model import ContainerPort, Kuberne
 
 POD_NETWORK = "the pod network to "
 """Begins the name of the entry point that tests the way to another node."""
+DELETED = "it does not exist any more"
+"""The error of a request to an entry point whose object is gone."""
 CLUSTER_DNS = "the cluster's DNS"
 _ELSEWHERE = "a pod on another node"
 _CONTROLLERS = re.compile(r"traefik|ingress|contour|envoy|kong|caddy|haproxy|apisix|istio")

@@ -25,10 +25,7 @@ from blackstart.observe.hoststate.guests.screenshots import (
 from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
 from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.losses.logs import clean, read_logs
-from blackstart.observe.hoststate.model import (
-    HostState,
-    StateReadError,
-)
+from blackstart.observe.hoststate.model import HostState, StateReadError
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.observe.hoststate.reading.host_reader import GUESTS_S, RUNNING, HostStateReader
 from blackstart.pace import paced, timeout_factor

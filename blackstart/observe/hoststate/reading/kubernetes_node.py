@@ -15,6 +15,7 @@ from blackstart.observe.hoststate.agent.messages import (
     Question,
 )
 from blackstart.observe.hoststate.kubernetes.entry_points import (
+    DELETED,
     POD_NETWORK,
     KubernetesNetwork,
     PodNetworkEndpoint,
@@ -34,8 +35,6 @@ from blackstart.pace import paced, timeout_factor
 
 PROBE = "blackstart.observe.hoststate.kubernetes.probe"
 API_S = paced(20.0)
-DELETED = "it does not exist any more"
-"""The error of a request to an entry point whose object is gone."""
 SOURCE = "the Kubernetes API"
 Json = dict[str, Any]
 

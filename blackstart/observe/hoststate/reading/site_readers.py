@@ -13,10 +13,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport
 from blackstart.observe.hoststate.guests.scope import GuestInspectionScope
 from blackstart.observe.hoststate.guests.slow_reads import reporting_slow_read
-from blackstart.observe.hoststate.model import (
-    HostState,
-    StateReadError,
-)
+from blackstart.observe.hoststate.model import HostState, StateReadError
 from blackstart.observe.hoststate.reading.cluster_states import with_present_clusters
 from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
 from blackstart.observe.hoststate.reading.guest_reader import HypervisorReader, identify

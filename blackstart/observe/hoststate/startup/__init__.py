@@ -2,8 +2,8 @@
 
 - ``dependencies`` finds the providers of each service in a host's state.
 - ``ordering`` reads the order that systemd enforces, and ``timeline`` the one that occurred.
-- ``lost_races`` names the late provider that explains a loss, given its ``symptoms``.
-- ``clients`` finds the services that use another host, and ``survey`` reads a site for that.
+- ``symptoms`` finds the providers that an error may be about, for ``diagnosing.lost_races``.
+- ``clients`` finds the services that use another host.
 
 Orderings and timelines are not part of a host's state: they are read only when they are needed.
 """

@@ -1,4 +1,16 @@
-"""The subjects of a host's state. To add one, write a file, list it here and add its field."""
+"""The subjects of a host's state. To add one, write a file, list it below and add its field.
+
+Each has its script, its parser, and the rules for what counts as lost. Helpers are in brackets.
+
+- What runs: ``system``, ``units`` (``restarts``, ``timer_jobs``), ``ports`` (``boot_jobs``),
+  ``containers`` (``container_fixes``), ``workloads``, ``guests``, ``clusters``, ``previous_boot``.
+- What is served: ``answers`` (``dynamic_names``, ``forwarders``, ``owners``), ``daemons``,
+  ``deferred`` jobs, ``sockets`` (``unsaved_changes``), ``admins``, ``behaviour`` and ``custom``.
+- Data: ``mounts``, ``network_mounts``, ``databases`` and ``directories``.
+- Network: ``addresses``, ``clients``, ``kernel_settings``, ``jails`` and ``firewall``
+  (``firewall_rules``, ``firewall_engines``, ``firewall_fixes``).
+- Software: ``packages``, ``modules`` and ``files``. ``categories`` looks up a subject's traits.
+"""
 
 from blackstart.observe.hoststate.subjects.addresses import ADDRESSES, ROUTES
 from blackstart.observe.hoststate.subjects.admins import ADMINS

@@ -23,10 +23,7 @@ from blackstart.observe.hoststate.clients.paths import (
     compare_paths,
 )
 from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
-from blackstart.observe.hoststate.model import (
-    NOT_READ,
-    StateReadError,
-)
+from blackstart.observe.hoststate.model import NOT_READ, StateReadError
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,

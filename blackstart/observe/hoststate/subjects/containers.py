@@ -8,11 +8,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    only_if_installed,
-    shell_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder

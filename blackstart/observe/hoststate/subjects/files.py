@@ -5,15 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    shell_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.observe.hoststate.changes import OFFERED, SET_ASIDE
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    DIGEST_DIGITS,
-)
+from blackstart.observe.hoststate.model import DIGEST_DIGITS
 from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicGroup,

@@ -4,19 +4,11 @@ from __future__ import annotations
 
 import re
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    shell_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import version_series
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    HostState,
-    KernelModule,
-    KernelModules,
-    module_name,
-)
+from blackstart.observe.hoststate.model import HostState, KernelModule, KernelModules, module_name
 from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicGroup,

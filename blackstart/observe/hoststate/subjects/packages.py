@@ -4,18 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    builtin_section,
-    shell_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, builtin_section, shell_section
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    InstalledPackageState,
-)
+from blackstart.observe.hoststate.model import InstalledPackageState
 from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,

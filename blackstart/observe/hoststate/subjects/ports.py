@@ -6,11 +6,7 @@ import re
 from ipaddress import ip_address
 from typing import Any
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    UnexpectedOutputError,
-    shell_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import ANY_CONTAINER

@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from blackstart.drivers.sections import (
-    ShellScriptFile,
-    builtin_section,
-)
+from blackstart.drivers.sections import ShellScriptFile, builtin_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import kernel_key
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    OsVersion,
-)
+from blackstart.observe.hoststate.model import OsVersion
 from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,

@@ -23,21 +23,11 @@ from blackstart.linux.systemd import (
 )
 from blackstart.model.hosts.units import expand_unit_specifiers, is_named_timer
 from blackstart.model.repairs.drop_ins import start_timer_at_boot
-from blackstart.model.repairs.units import (
-    SETUP_COMMAND,
-    as_user,
-    enable_linger,
-    sets_up_host,
-)
+from blackstart.model.repairs.units import SETUP_COMMAND, as_user, enable_linger, sets_up_host
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import (
-    LONGEST_BOOT_S,
-    LOOP,
-    SystemdState,
-    SystemdUnit,
-)
+from blackstart.observe.hoststate.model import LONGEST_BOOT_S, LOOP, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.service_fixes import enable_fix, has_boot_settled, system_units
 from blackstart.observe.hoststate.storage.automounts import (
     add_failed_automount,

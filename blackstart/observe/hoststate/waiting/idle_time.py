@@ -11,8 +11,13 @@ from collections.abc import Iterator
 from blackstart.linux.mounts import is_remote
 from blackstart.observe.hoststate.agent.behaviour_processes import INTERPRETER, UNMANAGED
 from blackstart.observe.hoststate.behaviour.model import ServiceBehaviour
-from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.changes import RecoveryPendingReason, StateRegression
 from blackstart.observe.hoststate.clients.site import is_set_once
+from blackstart.observe.hoststate.diagnosing.assessment import (
+    CauseWithRegressions,
+    RecoveryAssessment,
+)
+from blackstart.observe.hoststate.diagnosing.persistent_losses import has_lasting_cause
 from blackstart.observe.hoststate.model import (
     FirewallState,
     HostState,
@@ -39,6 +44,15 @@ _HOUSEKEEPING = re.compile(
 )
 """Matches the distributions' timers that restore nothing."""
 _REMOVABLE = ("/media/", "/run/media/")
+
+
+def idle_s_of(loss: CauseWithRegressions, result: RecoveryAssessment) -> float:
+    """Return for how many seconds nothing will restore a missing item; zero if something may."""
+    if loss.status is not RecoveryPendingReason.MISSING:
+        return 0.0
+    if has_lasting_cause(loss.problem, result.before, result.after):
+        return host_idle_s(result.before, result.after)
+    return idle_s(loss.problem, result.before, result.after) if result.changes.rebooted else 0.0
 
 
 def idle_s(problem: StateRegression, before: HostState, after: HostState) -> float:

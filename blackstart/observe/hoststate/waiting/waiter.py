@@ -1,4 +1,4 @@
-"""Read one host again and again, for as long as the rule in ``recovery`` asks for it."""
+"""Read one host again and again, for as long as the rule in ``wait_policy`` asks for it."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes, wit
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.waiting.idle_time import idle_s_of
 from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoverySample,
@@ -61,6 +61,27 @@ class TimestampedHostState(NamedTuple):
     at: float
 
 
+def sample_of(
+    result: RecoveryAssessment, began: float, at: float, *, has_retried: bool
+) -> RecoverySample:
+    """Return an assessment as one read of a wait."""
+    tolerated = {problem.key for problem, _ in result.tolerated}
+    return RecoverySample(
+        began,
+        at,
+        {problem.key: status for problem, status in reversed(result.awaited)},
+        {key: age_s for key, age_s in result.changes.ages.items() if key not in tolerated},
+        {problem.key: problem.due_s for problem, _ in result.awaited if problem.due_s},
+        has_retried,
+        {loss.problem.key: wait_s for loss in result.losses if (wait_s := idle_s_of(loss, result))},
+        frozenset(
+            loss.problem.key
+            for loss in result.losses
+            if all(problem.is_unconfirmed for problem in (loss.problem, *loss.consequences))
+        ),
+    )
+
+
 @dataclass
 class HostRecoveryWaiter:
     """The wait for one host to return to the state ``before``.
@@ -68,7 +89,7 @@ class HostRecoveryWaiter:
     Attributes:
         assess: Compares a state with ``before``.
         now: Returns the time on the clock of ``policy``.
-        readings: The reads that succeeded, from which ``outages`` computes recovery times.
+        readings: The reads that succeeded, from which ``outage_times`` computes outages.
         outcome: The assessment of the latest read, or its error.
         announce: Receives the text and the fix of each loss that is certain before the wait ends.
         announced: The keys of the losses that it has received.

@@ -1,5 +1,5 @@
 """The program that lists a hypervisor's guests. It only reads, and starts no daemon.
 
-Like ``observe.hoststate.agent``, it is sent to the host, and may use only the library of Python
-3.9.
+Like the agent, it is sent to the host, and may use only Python 3.9's standard library. ``main``
+calls ``proxmox``, ``libvirt`` and ``incus``, which use ``host`` and ``network``.
 """

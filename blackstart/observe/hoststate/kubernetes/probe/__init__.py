@@ -1,5 +1,6 @@
-"""The program that reads a cluster on one of its nodes; ``observe.hoststate.reading.agent_runner`` runs it there.
+"""The program that reads a cluster on one of its nodes, with Python 3.9's standard library.
 
-It needs Python 3.9 and only its standard library. It sends only GET requests, and no pod's
-environment or command, and no content of a ConfigMap, leaves the node.
+``main`` reads ``pods``, ``services`` and ``references`` from the ``api``, and ``manifests`` and the
+``node`` from files. It sends only GET requests, and no pod's environment or command, and no content
+of a ConfigMap, leaves the node.
 """

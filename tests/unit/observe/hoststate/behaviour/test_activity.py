@@ -8,12 +8,12 @@ import pytest
 
 from blackstart.observe.hoststate.agent.behaviour_roles import count_writes
 from blackstart.observe.hoststate.behaviour.history import with_history
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
+from blackstart.observe.hoststate.waiting.waiter import sample_of
 from tests.support.states.after_fault import AGE, ON_SHARE, after_fault
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service
 

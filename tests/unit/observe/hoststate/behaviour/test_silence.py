@@ -13,13 +13,16 @@ from blackstart.observe.hoststate.behaviour.history import with_history
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import (
     RecoveryWaitPolicy,
     StopPollingDecision,
     next_step,
 )
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, TimestampedHostState
+from blackstart.observe.hoststate.waiting.waiter import (
+    HostRecoveryWaiter,
+    TimestampedHostState,
+    sample_of,
+)
 from tests.support.drills.logs import log_without_files
 from tests.support.drills.state_reader import Host
 from tests.support.states.behaviour_states import APP, NOW, host, outcome, service

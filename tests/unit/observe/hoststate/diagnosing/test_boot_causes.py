@@ -26,9 +26,8 @@ from blackstart.observe.hoststate.model import (
     ServiceProbeRequest,
     UnsavedChange,
 )
-from blackstart.observe.hoststate.waiting.samples import sample_of
 from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter
+from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, sample_of
 from tests.support.hosts.local_runner import LocalRunner
 from tests.support.states.behaviour_states import APP, host, service
 from tests.support.states.host_states import address, database, page

@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.model import (
     ListeningPorts,
     MountedFilesystemState,
 )
-from blackstart.observe.hoststate.waiting.samples import sample_of
+from blackstart.observe.hoststate.waiting.waiter import sample_of
 from tests.support.states.behaviour_states import APP, host, service
 from tests.support.states.subject_cases import unit, units
 
