@@ -31,8 +31,8 @@ from blackstart.observe.hoststate.agent.containers import DOCKER_SOCKET
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, ServiceBehaviour
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
 from blackstart.observe.hoststate.model import UnsavedChange
-from blackstart.observe.hoststate.subject import HostScriptOutput
-from blackstart.observe.hoststate.unsaved import parse_unsaved_changes
+from blackstart.observe.hoststate.subject_base import HostScriptOutput
+from blackstart.observe.hoststate.subjects.unsaved_changes import parse_unsaved_changes
 from tests.support.agent.fake_host import FakeHost
 from tests.support.agent.fake_sock_diag import ESTABLISHED, LISTEN, UNCONNECTED, FakeSockDiag
 from tests.support.agent.replay import http_server
