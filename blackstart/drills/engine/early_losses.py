@@ -16,7 +16,7 @@ from blackstart.model.outages.subjects import AT_ONCE, host_of_subject
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.hoststate.waiting.blocked_services import lost_subjects, needs_repair
-from blackstart.observe.hoststate.waiting.idle_time import host_idle_s
+from blackstart.observe.hoststate.waiting.early_stop import host_idle_s
 from blackstart.observe.hoststate.waiting.wait_policy import LONGEST_POLL_S
 from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter
 

@@ -13,7 +13,7 @@ from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.snapshots.cluster import HostClusters, MachineClusterReport
 from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.observed import StateReadErrorKind as StateReadErrorKind  # noqa: PLC0414
-from blackstart.observe.hoststate.agent import messages
+from blackstart.observe.hoststate.agent import json_types
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.guests.model import HypervisorState
@@ -434,9 +434,9 @@ class ServiceProbeRequest(Record):
         """Return the host's port with its transport, such as ``53/udp``."""
         return f"{self.port}/{'udp' if self.protocol == 'dns' else 'tcp'}"
 
-    def as_question(self) -> messages.Question:
+    def as_question(self) -> json_types.Question:
         """Return the request in the form that the agent sends."""
-        return cast("messages.Question", self.model_dump())
+        return cast("json_types.Question", self.model_dump())
 
 
 class ServerCertificate(Record):

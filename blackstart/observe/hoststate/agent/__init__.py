@@ -3,7 +3,7 @@
 ``reading.agent_runner`` sends these modules over the login's standard input, so nothing is written.
 They need only Python 3.9's standard library, and print counts and digests as JSON.
 
-- ``main`` runs the steps as ``jobs`` with timeouts; ``messages`` has the types of its input.
+- ``main`` runs the steps as ``jobs`` with timeouts; ``json_types`` declares its input.
 - ``services`` finds what runs: ``processes``, ``supervisors``, ``containers`` and ``pods``.
 - ``request_plan`` sends requests with ``web``, ``protocols`` and ``dialogues``. ``listeners``,
   ``web_servers`` and ``greetings`` choose them; ``actions`` and ``skipped_listeners`` omit some.

@@ -19,7 +19,7 @@ from contextlib import suppress
 from blackstart.linux.networks import is_loopback
 from blackstart.observe.hoststate.agent.behaviour_sockets import netlink_attributes
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json, enter_network
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask
 
 QUERIES_PER_SECOND = 5

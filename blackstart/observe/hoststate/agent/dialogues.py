@@ -13,7 +13,7 @@ from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Json
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.web import MOST_BYTES, USER_AGENT
 
 

@@ -14,7 +14,7 @@ from blackstart.linux.dns_zones import ZoneRecord, is_stock_name
 from blackstart.observe.hoststate.agent.dns_bind import MAAS
 from blackstart.observe.hoststate.agent.dns_config import DnsServerConfig, DnsZone
 from blackstart.observe.hoststate.agent.jobs import read_text
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.web_servers import is_host_name
 
 MAX_RECORDS, MAX_ZONES, MAX_FORWARDED_ZONES = 48, 32, 4

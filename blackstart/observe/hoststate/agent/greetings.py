@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from blackstart.observe.hoststate.agent.jobs import read_text
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 _SERVICES = {"smtp": "25", "submission": "587"} | dict.fromkeys(

@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent.dns_config import DnsServerConfig
 from blackstart.observe.hoststate.agent.dns_questions import dns_questions
 from blackstart.observe.hoststate.agent.greetings import greeting_questions, read_configuration
 from blackstart.observe.hoststate.agent.jobs import read_text
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.web_servers import (
     WebServerConfig,

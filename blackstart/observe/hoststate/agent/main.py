@@ -14,7 +14,7 @@ from blackstart.observe.hoststate.agent.daemons import read_daemons, read_progra
 from blackstart.observe.hoststate.agent.data import read_databases, read_directories
 from blackstart.observe.hoststate.agent.deferred import read_deferred_jobs
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
-from blackstart.observe.hoststate.agent.messages import AgentRequest
+from blackstart.observe.hoststate.agent.json_types import AgentRequest
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
 from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import RunningServices

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from blackstart.observe.hoststate.agent.containers import ContainerRecord
-from blackstart.observe.hoststate.agent.messages import (
+from blackstart.observe.hoststate.agent.json_types import (
     EntryPoint,
     PodContainer,
     Question,

@@ -15,7 +15,7 @@ from typing import Protocol
 
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES, converse
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.agent.web import get
 
 Connect = Callable[[], socket.socket]

@@ -10,7 +10,7 @@ from functools import partial
 from blackstart.observe.hoststate.agent.actions import ACTION
 from blackstart.observe.hoststate.agent.dialogues import DIALOGUES
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT, Job, Json, read_text, run_jobs
-from blackstart.observe.hoststate.agent.messages import AgentRequest, Question
+from blackstart.observe.hoststate.agent.json_types import AgentRequest, Question
 from blackstart.observe.hoststate.agent.pods import entry_questions
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.protocols import DirectSocketTransport, ask

@@ -16,8 +16,12 @@ from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex, read
 from blackstart.observe.hoststate.agent.dns_questions import MAX_FORWARDERS, maas_records
 from blackstart.observe.hoststate.agent.dns_servers import read_dns_server
 from blackstart.observe.hoststate.agent.jobs import Json, enter_root, run_jobs
+from blackstart.observe.hoststate.agent.json_types import (
+    AgentRequest,
+    Question,
+    ServiceConfiguration,
+)
 from blackstart.observe.hoststate.agent.listeners import questions_for, read_web_server
-from blackstart.observe.hoststate.agent.messages import AgentRequest, Question, ServiceConfiguration
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
 from blackstart.observe.hoststate.agent.pods import is_pod, pod_containers
 from blackstart.observe.hoststate.agent.pools import read_pools

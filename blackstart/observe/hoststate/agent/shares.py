@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from blackstart.linux.mounts import unescape
 from blackstart.observe.hoststate.agent.jobs import read_text
-from blackstart.observe.hoststate.agent.messages import Share
+from blackstart.observe.hoststate.agent.json_types import Share
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 _SHOW_EXPORTS = (

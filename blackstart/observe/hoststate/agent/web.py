@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager, suppress
 from urllib.parse import quote, urljoin, urlsplit
 
 from blackstart.observe.hoststate.agent.jobs import Json
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 
 MOST_BYTES = 1 << 16
 MOST_REDIRECTS = 2

@@ -1,6 +1,6 @@
 """Recognise the causes that last until a person, a job or a manager acts.
 
-A loss with such a cause is awaited only while ``waiting.idle_time`` finds something that may act.
+A loss with such a cause is awaited only while ``waiting.early_stop`` finds something that may act.
 """
 
 from __future__ import annotations

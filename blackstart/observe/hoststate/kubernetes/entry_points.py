@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.agent.actions import mark_action
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.kubernetes.model import ContainerPort, KubernetesState, Pod
 
 POD_NETWORK = "the pod network to "

@@ -16,7 +16,7 @@ from blackstart.model.site.compare_options import Comparing
 from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
-from blackstart.observe.hoststate.agent.messages import AgentRequest, ClientsRequest
+from blackstart.observe.hoststate.agent.json_types import AgentRequest, ClientsRequest
 from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
 from blackstart.observe.hoststate.clients.paths import routed_networks
 from blackstart.observe.hoststate.clients.servers import side_addresses

@@ -8,7 +8,7 @@ from typing import Any
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.model.values.observed import Observed
-from blackstart.observe.hoststate.agent.messages import (
+from blackstart.observe.hoststate.agent.json_types import (
     EntryPoint,
     OptionalTopics,
     PodContainer,

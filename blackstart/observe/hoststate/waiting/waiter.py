@@ -17,7 +17,7 @@ from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes, wit
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
-from blackstart.observe.hoststate.waiting.idle_time import idle_s_of
+from blackstart.observe.hoststate.waiting.early_stop import idle_s_of
 from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead
 from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,

@@ -1,6 +1,6 @@
 """The declared types of the agent's input agree with the controller's records."""
 
-from blackstart.observe.hoststate.agent.messages import Question
+from blackstart.observe.hoststate.agent.json_types import Question
 from blackstart.observe.hoststate.model import ServiceProbeRequest
 
 
