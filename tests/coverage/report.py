@@ -16,12 +16,17 @@ AGENT = Path("blackstart/observe/hoststate/agent")
 REQUIRED_AGENT_PERCENT = 90
 
 
+def source_files() -> list[Path]:
+    """Return the package's modules, without the files that ``init`` copies."""
+    return [file for file in (ROOT / "blackstart").rglob("*.py") if "starter" not in file.parts]
+
+
 def percent_by_package(measurement: coverage.Coverage) -> dict[Path, float]:
     """Return the coverage of each package's own modules, without its subpackages."""
     statements, missing = Counter(), Counter()
-    for file in measurement.get_data().measured_files():
-        package = Path(file).parent.relative_to(ROOT)
-        _, file_statements, _, file_missing, _ = measurement.analysis2(file)
+    for file in source_files():
+        package = file.parent.relative_to(ROOT)
+        _, file_statements, _, file_missing, _ = measurement.analysis2(str(file))
         statements[package] += len(file_statements)
         missing[package] += len(file_missing)
     return {
@@ -37,6 +42,7 @@ def main() -> str | None:
     measurement.combine(strict=True)
     agent_lines = {str(file): lines for file, lines in take_lines(AGENT_LOG).items()}
     measurement.get_data().add_lines(agent_lines)
+    measurement.get_data().touch_files([str(file) for file in source_files()])
     measurement.save()
     percents = percent_by_package(measurement)
     for package, percent in percents.items():
