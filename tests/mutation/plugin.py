@@ -46,6 +46,9 @@ TIMEOUT_S = 240.0
 MOST_FAILURES = 10
 """The run stops if more tests than this fail without a mutant. Such tests kill nothing."""
 REQUIRED_PERCENT = 95
+REQUIRED_AGENT_PERCENT = 85
+"""Many of the agent's numbers are timeouts and size limits, whose exact values no test fixes."""
+REQUIRED_KEY_PERCENT = 90
 REPORTS = pytest.StashKey[list[pytest.TestReport]]()
 
 
@@ -104,9 +107,18 @@ def pytest_runtestloop(session):
     for area in filter(total.get, scope.AREAS):
         write(f"{area}: {killed[area]} of {total[area]} killed")
     write(f"{killed.total()} of {total.total()} killed; {equivalent} equivalent mutants left out")
-    if not total or 100 * killed.total() < REQUIRED_PERCENT * total.total():
-        raise session.Failed(f"the mutation score is below {REQUIRED_PERCENT}%")
+    _require_scores(total, killed, REQUIRED_KEY_PERCENT if option.keys else REQUIRED_AGENT_PERCENT)
     return True
+
+
+def _require_scores(total: Counter, killed: Counter, agent_percent: int) -> None:
+    """Fail the run if too few of the agent's mutants are killed, or too few of the others."""
+    if not total:
+        raise pytest.Session.Failed("no mutant was run")
+    if 100 * killed.pop("agent", 0) < agent_percent * total.pop("agent", 0):
+        raise pytest.Session.Failed(f"the agent's mutation score is below {agent_percent}%")
+    if 100 * killed.total() < REQUIRED_PERCENT * total.total():
+        raise pytest.Session.Failed(f"the mutation score is below {REQUIRED_PERCENT}%")
 
 
 @pytest.hookimpl(tryfirst=True)

@@ -272,3 +272,15 @@ def test_undo_of_a_full_memory_omits_jobs_and_guards_the_primary(host, monkeypat
         ("sidecar", False, 0),
         ("app.service", False, 1),
     ]
+
+
+def test_undo_clears_the_start_limit_of_units_but_not_of_containers(host):
+    plan = stored_plan(host, restart_unit(DOCKER))
+
+    clears = {
+        (step.service.manager, "reset-failed" in step.start_command())
+        for step in plan.undo
+        if getattr(step, "service", None)
+    }
+
+    assert clears == {("systemd", True), ("docker", False)}

@@ -182,6 +182,39 @@ def test_mosquitto_gets_a_request_only_at_listeners_that_accept_plain_mqtt(host,
     assert [question["tls"] for question in plan(host).values()] == expected
 
 
+@pytest.mark.parametrize(
+    ("program", "port", "ids"),
+    [("smbd", 445, ["445/tcp smb"]), ("smbd", 139, []), ("ganesha.nfsd", 2049, ["2049/tcp nfs"])],
+)
+def test_file_server_gets_a_request_in_its_own_protocol(host, program, port, ids):
+    host.start(10, program)
+    host.listen(10, port)
+
+    assert [*plan(host)] == ids
+
+
+@pytest.mark.parametrize(("other_site", "is_requested"), [("", True), ("server { }", False)])
+def test_application_is_identified_by_its_web_root_only_on_a_server_with_one_site(
+    host, other_site, is_requested
+):
+    site = "server { listen 81; root /var/www/nextcloud; }"
+    host.write("/etc/nginx/nginx.conf", f"http {{ {site} {other_site} }}")
+    host.start(10, "nginx")
+    host.listen(10, 81)
+
+    assert ("81/tcp http /status.php" in plan(host)) is is_requested
+
+
+@pytest.mark.parametrize("excluded", [30080, 8080])
+def test_entry_point_gets_no_request_if_its_port_or_that_of_its_pod_is_excluded(host, excluded):
+    entry = {"endpoint": "blog", "owner": "container blog", "address": LAN, "port": 30080}
+    entry |= {"target": "8080/tcp", "shared": {}, "questions": [{"protocol": "http"}]}
+
+    answers = read_answers(host.services(entry_points=[entry], exclude_ports=[excluded]))
+
+    assert answers["blog http"]["answer"] == {"skipped": "compare.exclude_ports"}
+
+
 def test_postfix_instance_is_read_from_its_own_directory(host):
     host.write("/etc/postfix-out/master.cf", "2525 inet n - y - - smtpd\n")
     host.start(10, "/usr/lib/postfix/sbin/master", environment={"MAIL_CONFIG": "/etc/postfix-out"})
