@@ -119,6 +119,7 @@ def test_background_job_that_hangs_has_timed_out():
 
 def test_unsaved_changes_are_sought_among_the_services_whose_behaviour_was_read(host, monkeypatch):
     host.start(10, "app")
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(main, "read_unsaved_changes", lambda _, behaviour: [*behaviour["services"]])
 
     assert main.read(agent_request())["unsaved"] == ["app.service"]
