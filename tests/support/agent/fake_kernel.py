@@ -68,7 +68,7 @@ class FakeKernel:
     Attributes:
         mtus: The MTU of each interface, in the order of their indexes. All namespaces share them.
         lost_pings: How many further echo requests get no reply.
-        now_s: The monotonic clock, which only ``time.sleep()`` advances.
+        now_s: The fake monotonic time. The agent's sleeps advance it and return at once.
     """
 
     def __init__(self, host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -101,7 +101,7 @@ class AgentRequest(OptionalTopics):
         activated: The paths and ``:PORT`` of the sockets that start a service.
         questions: The baseline's questions by id, which replace those that would be chosen now.
         hold: The questions and database servers that must get no request.
-        refused: The questions that an earlier read had refused; ``answered`` are the others.
+        refused: The questions that a server refused earlier, and ``answered`` those it answered.
         paths: The baseline's directories by owner and role; ``volumes`` are their sources.
         groups: The baseline's group ids, by owner and name.
     """

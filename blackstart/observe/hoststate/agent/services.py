@@ -239,10 +239,10 @@ class RunningServices:
             elif process.name == "ganesha.nfsd":
                 config["shares"] |= read_ganesha_exports(process)
         # A request makes a web server read its root, which would wake what the agent spares.
-        holding = {it: mount_at(resolve(it, mounts), mounts) for it in config["roots"]}
+        root_mounts = {root: mount_at(resolve(root, mounts), mounts) for root in config["roots"]}
         config["dormant"] = {
             root: reason
-            for root, mount in holding.items()
+            for root, mount in root_mounts.items()
             if (reason := self.disks.reason_to_spare(mount))
         }
         return config

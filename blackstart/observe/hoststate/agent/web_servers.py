@@ -362,9 +362,11 @@ def _caddy_rewrites(node: Any) -> Iterator[str]:
     if isinstance(node, dict):
         if node.get("handler") in ("rewrite", "reverse_proxy"):
             rewrite = node.get("rewrite", node)
-            if not (rewrite.get("method") == "GET" and "handle_response" in node):  # forward_auth
+            is_forward_auth = rewrite.get("method") == "GET" and "handle_response" in node
+            if not is_forward_auth:
                 yield rewrite.get("uri", "").partition("{")[0]
-            yield from ["?"] * (rewrite.get("method", "GET") != "GET")
+            if rewrite.get("method", "GET") != "GET":
+                yield "?"
         node = [*node.values()]
     for child in node if isinstance(node, list) else ():
         yield from _caddy_rewrites(child)

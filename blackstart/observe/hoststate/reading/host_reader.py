@@ -305,7 +305,8 @@ class HostStateReader:
     ) -> AgentRequest:
         units = state.units.value.units if state.units.value else {}
         sockets = [it.listens for it in units.values() if it.is_up and it.listens]
-        asked = _questions_to_repeat(baseline)
+        repeated = _questions_to_repeat(baseline)
+        questions = {question.id: question.as_question() for question in repeated or ()}
         paths: dict[str, dict[str, str]] = {}
         volumes: dict[str, list[str]] = {}
         for directory in (baseline.directories.value or {}).values() if baseline else ():
@@ -328,7 +329,7 @@ class HostStateReader:
                 it if it.startswith("/") else f":{it.rpartition(':')[2]}" for it in sockets
             ],
             "triggered": state.units.value.triggered if state.units.value else {},
-            "questions": None if asked is None else {own.id: own.as_question() for own in asked},
+            "questions": None if repeated is None else questions,
             "hold": [*held, *self._locked],
             "refused": [key for key, it in held.items() if it.answer.refused],
             "answered": _answered(earlier),

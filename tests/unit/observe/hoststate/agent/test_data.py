@@ -171,9 +171,9 @@ def test_subdirectory_is_read_separately_only_if_the_service_names_it(host):
 
 
 def test_paths_inside_volumes_and_empty_dirs_are_not_read_separately(host):
-    command = "app --data /data/app --work /work/app --plugins /plugins"
-    host.start_pod(100, command, volumes={"/data": "/srv/app"}, disposable=["/work"])
-    for path in ("/data/app", "/work/app", "/plugins"):
+    command = "app --data /data/app --spool /spool/app --plugins /plugins"
+    host.start_pod(100, command, volumes={"/data": "/srv/app"}, disposable=["/spool"])
+    for path in ("/data/app", "/spool/app", "/plugins"):
         host.mkdir(f"/proc/100/root{path}")
     assert [state.role for state in directories(host).values()] == [
         "volume /data",
