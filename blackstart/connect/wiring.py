@@ -28,6 +28,7 @@ from blackstart.drivers.base import (
     SiteDrivers,
     Tunnel,
 )
+from blackstart.drivers.container_guests import with_container_guests
 from blackstart.drivers.dhcp.client import DhcpLeaseTester, DhcpOfferScanner
 from blackstart.drivers.dhcp.link import LocalLink
 from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
@@ -135,7 +136,9 @@ def connect(  # noqa: PLR0913
                 census = take_census(wires, containers=purpose == "drills")
             drill_notice = ""
             if purpose == "checks":
-                drill_notice = running_drill_notice(runner, inventory, clock.wall())
+                drill_notice = running_drill_notice(
+                    with_container_guests(inventory, runner), inventory, clock.wall()
+                )
         # Checks spend each timeout only once. A drill tries those endpoints again.
         silent = {name: partial(_raise, down[name]) for name in down if purpose == "checks"}
         whole = with_census_additions(inventory, census) if census else inventory
@@ -177,10 +180,11 @@ def connect(  # noqa: PLR0913
             facts = UndeclaredFactsSource(facts, inventory, runner, census)
         look = cluster.facts if cluster else None
         views, is_brief = ClusterReportReader(whole, runner), purpose == "drills"
+        site_runner = with_container_guests(inventory, runner)
         yield SiteDrivers(
             inventory=inventory,
             clock=clock,
-            runner=runner,
+            runner=site_runner,
             power=power,
             guests=guests,
             cluster=cluster.view if cluster else NullClusterReader(),
@@ -197,8 +201,9 @@ def connect(  # noqa: PLR0913
             pings=partial(_create_ping_session, inventory, runner),
             start_reboot_command=RebootCommandStarter(inventory, references.text),
             leases=partial(try_leases, inventory, DhcpLeaseTester()),
-            deadmen=DeadManTimerDriver(runner),
-            circumstances=GuardFactsCollector(runner),
+            # A separate runner, so that a renewal never waits for other commands in guests.
+            deadmen=DeadManTimerDriver(with_container_guests(inventory, runner)),
+            circumstances=GuardFactsCollector(site_runner),
             every=every,
             host_boots=HostBootFactsCollector(inventory, runner, reachability=reachability),
             images=maas,
@@ -228,11 +233,11 @@ def connect(  # noqa: PLR0913
             offer_listener=offers,
             offer_tester=offer_tester,
             dhcp_refusals=DhcpRefusalListener,
-            rejected_configs=partial(find_rejected_configs, runner),
+            rejected_configs=partial(find_rejected_configs, site_runner),
             cluster_views=views,
             census=census,
             slowness_notice=describe_slow_hosts(factors),
-            background_runner=background_runner,
+            background_runner=with_container_guests(inventory, background_runner),
             stream=lambda host, command, *, timeout_s: (local if host in here else over_ssh).stream(
                 host, command, timeout_s=timeout_s
             ),

@@ -16,6 +16,7 @@ from pathlib import Path
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.timeouts import KILL_AFTER_S
 from blackstart.errors import DriverError, Rejected, TimedOut
+from blackstart.model.hypervisors.guest_access import entry_obstacle
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     hypervisor_of,
@@ -128,7 +129,7 @@ class GuestCommandRunner:
 
 
 class GuestRunnerViaHypervisor:
-    """A ``CommandRunner`` for reads in an inventory's guests, which follows one that migrates."""
+    """A ``CommandRunner`` for an inventory's guests, which follows one that migrates."""
 
     def __init__(self, inventory: Inventory, runner: CommandRunner) -> None:
         self._inventory, self._runner = inventory, runner
@@ -161,24 +162,15 @@ class GuestRunnerViaHypervisor:
     def _shells(self, name: str) -> list[GuestCommandRunner]:
         """Return a runner for each node that may have the guest. Raises ``Rejected`` for none."""
         inventory, guest = self._inventory, self._inventory.guests[name]
-        api = hypervisor_of(inventory, guest.node).api
-        if not inventory.compare.enter_guests:
-            why = "`compare.enter_guests` is false"
-        elif api == "libvirt" and guest_id_and_tool(inventory, name).tool.kind == "lxc":
-            why = "blackstart cannot enter a container through libvirt"
-        elif inventory.ssh_of(guest.node) is None:
-            why = f"neither has {guest.node}"
-        elif not guest.agent:
-            why = "no guest agent"
-        else:
-            own = guest_id_and_tool(inventory, name)
-            kind = str(own.tool.kind) if api == "proxmox" else api
-            others = proxmox_cluster_members(inventory) if api == "proxmox" else ()
-            nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
-            return [
-                GuestCommandRunner(self._runner, node, own.id, kind, MAX_READ_S) for node in nodes
-            ]
-        raise Rejected(f"{name}: the guest has no ssh login, and {why}")
+        if obstacle := entry_obstacle(inventory, name):
+            raise Rejected(f"{name}: the guest has no ssh login, and {obstacle}")
+        api, identity = hypervisor_of(inventory, guest.node).api, guest_id_and_tool(inventory, name)
+        kind = str(identity.tool.kind) if api == "proxmox" else api
+        others = proxmox_cluster_members(inventory) if api == "proxmox" else ()
+        nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
+        return [
+            GuestCommandRunner(self._runner, node, identity.id, kind, MAX_READ_S) for node in nodes
+        ]
 
 
 def _parse_agent_output(host: str, text: str, late: str) -> tuple[str, str]:

@@ -42,6 +42,7 @@ class UnresolvedServiceParameter:
 
     host: str
     error: BlackstartError
+    is_whole_host: bool = False
 
 
 @dataclass
@@ -121,20 +122,21 @@ class ServiceDrillsPlugin:
     def _hosts(self, fault: str) -> list[str]:
         """Return the hosts that consent to a fault, or that are assumed to."""
         if self._source.consent_assumed:
-            return self._hosts_with_login()
+            return self._reachable_hosts()
         hosts = running_hosts(self._inventory)
         return [host for host in hosts if fault in self._inventory.may_break(host)]
 
-    def _hosts_with_login(self) -> list[str]:
+    def _reachable_hosts(self) -> list[str]:
+        from blackstart.model.hypervisors.guest_access import enterable_containers
         from blackstart.model.outages.subjects import hosts_with_login
 
-        return list(hosts_with_login(self._inventory))
+        return [*hosts_with_login(self._inventory), *enterable_containers(self._inventory)]
 
     def _wanted_units(self, scenario: pytest.Function, fault: str) -> dict[str, tuple[str, ...]]:
         """Return the names to resolve on each host: those of ``--set``, or of its consent."""
         hosts, setting = self._hosts(fault), self._config.stash.get(SETTINGS, {}).get("units")
         if isinstance(setting, tuple):
-            return dict.fromkeys(hosts or self._hosts_with_login(), setting)
+            return dict.fromkeys(hosts or self._reachable_hosts(), setting)
         consents = {host: self._source.consented_units(host, fault) for host in hosts}
         if any(consents.values()):
             return {host: units for host, units in consents.items() if units}
@@ -142,15 +144,22 @@ class ServiceDrillsPlugin:
         return dict.fromkeys(hosts, ("all",)) if self._source.consent_assumed and is_named else {}
 
     def _select(self, fault: str, wanted: Mapping[str, tuple[str, ...]]) -> _ServiceSelection:
+        from blackstart.model.hypervisors.guest_access import service_access_refusal
         from blackstart.observe.services.choice import choose
 
         selection = _ServiceSelection()
         for host, services in self._source.read(wanted).items():
             if isinstance(services, str):
                 reason = services.removeprefix(f"{host}: ")
-                error = Unproven(f"the services of {host} could not be read: {reason}")
+                error: BlackstartError = Unproven(
+                    f"the services of {host} could not be read: {reason}"
+                )
+                if refusal := service_access_refusal(self._inventory, host):
+                    error = Refusal([refusal])
                 selection.parameters.append(
-                    pytest.param(UnresolvedServiceParameter(host, error), id=host)
+                    pytest.param(
+                        UnresolvedServiceParameter(host, error, is_whole_host=True), id=host
+                    )
                 )
             else:
                 selection.services[host] = services
@@ -203,9 +212,7 @@ class ServiceDrillsPlugin:
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         """Keep ``-k`` from hiding that the services of a host could not be read."""
         parameter = _parameter_of(item)
-        if isinstance(parameter, UnresolvedServiceParameter) and isinstance(
-            parameter.error, Unproven
-        ):
+        if isinstance(parameter, UnresolvedServiceParameter) and parameter.is_whole_host:
             item.extra_keyword_matches |= keywords_for_unread_host(item, parameter.host)
 
     @pytest.hookimpl(wrapper=True)
@@ -256,7 +263,7 @@ class ServiceDrillsPlugin:
             return
         hosts = self._hosts(fault)
         if not hosts and is_selected_by_name(self._config, item.name.partition("[")[0]):
-            hosts = self._hosts_with_login()
+            hosts = self._reachable_hosts()
         lacking = {host: ("all",) for host in hosts if not source.consented_units(host, fault)}
         for host, reading in source.read(lacking).items():
             units: tuple[str, ...] = ("all",)

@@ -105,14 +105,16 @@ def with_services(
     plan: TwinSitePlan, runner: CommandRunner, options: argparse.Namespace
 ) -> TwinSitePlan:
     """Add the hosts' services to a plan for twins, if a drill may need them."""
+    from blackstart.drivers.container_guests import with_container_guests
+    from blackstart.model.hypervisors.guest_access import enterable_containers
     from blackstart.model.outages.subjects import hosts_with_login
     from blackstart.observe.services.collect import read_hosts
 
-    hosts = hosts_with_login(plan.inventory)
+    hosts = (*hosts_with_login(plan.inventory), *enterable_containers(plan.inventory))
     consents = (consent for host in hosts for consent in plan.real.may_break(host).values())
     is_selective = options.keyword or any("::" in path for path in options.file_or_dir)
     if options.fault_settings or is_selective or any(consent.units for consent in consents):
-        return replace(plan, services=read_hosts(runner, hosts))
+        return replace(plan, services=read_hosts(with_container_guests(plan.real, runner), hosts))
     return plan
 
 

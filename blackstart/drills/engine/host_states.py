@@ -109,12 +109,17 @@ class DrillHostStates:
     def _readers(self) -> Mapping[str, HostStateReader]:
         return {**(self.site.state_readers or {}), **(self.site.guest_readers or {})}
 
-    def read_baselines(self, previous: PreviousDrillFactsCache | None = None) -> None:
-        """Read each host twice. A host that does not answer is recorded with its error."""
+    def read_baselines(
+        self, previous: PreviousDrillFactsCache | None = None, changed: Collection[str | None] = ()
+    ) -> None:
+        """Read each host twice. A host that does not answer is recorded with its error.
+
+        A guest without a login may be unreadable, unless it is among the ``changed`` hosts.
+        """
         for reader in self._readers.values():
             reader.progress = self.log.waiting
         if self._readers:
-            self._read_host_baselines(previous or PreviousDrillFactsCache())
+            self._read_host_baselines(previous or PreviousDrillFactsCache(), changed)
         began = self.site.clock.monotonic()
         if record := read_cluster_baseline(self.site, self.baselines):
             self._records[KUBERNETES] = record
@@ -147,7 +152,9 @@ class DrillHostStates:
             if before is not None and name in self._readers:
                 self._readers[name].hold_refusals(before)
 
-    def _read_host_baselines(self, previous: PreviousDrillFactsCache) -> None:
+    def _read_host_baselines(
+        self, previous: PreviousDrillFactsCache, changed: Collection[str | None]
+    ) -> None:
         self.log.waiting("reading what each host runs, answers and keeps")
         steady, continued = self._reuse_last_reads(previous)
         known, began = continued | steady, self.site.clock.monotonic()
@@ -178,7 +185,7 @@ class DrillHostStates:
                 risks = read_lockout_risks(runner, name, state) if name in nodes else ()
                 self._records[name] = HostStatesAroundFault(state, lockout_risks=risks, peers=peers)
             else:
-                is_optional = name in (self.site.guest_readers or {})
+                is_optional = name in (self.site.guest_readers or {}) and name not in changed
                 self._records[name] = HostStatesAroundFault(
                     None, error=str(state), is_optional=is_optional
                 )

@@ -35,6 +35,7 @@ from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.guards.path import runs_inside
+from blackstart.drills.safety.guest_logins import plan_with_login
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
@@ -145,7 +146,7 @@ def begin_entry(
 
 def _plan_fault(site: SiteDrivers, fault: Fault) -> FaultPlan:
     """Plan one fault. On twins, omit the instructions that address the real machines."""
-    plan = add_running_guests_to_plan(site, fault.plan(site))
+    plan = add_running_guests_to_plan(site, plan_with_login(site, fault))
     return plan.without_user_instructions() if site.twin else plan
 
 
@@ -282,7 +283,7 @@ class DrillPreflight(DrillComponent):
         drill.probes.start_if_only_pings()
         for measurement in self.measurements:
             measurement.before_baselines()
-        drill.hosts.read_baselines(self.previous)
+        drill.hosts.read_baselines(self.previous, [plan.undo_host for plan in drill.plans])
         baselines = drill.hosts.baselines
         drill.before = with_undeclared_containers(self.site.inventory, drill.before, baselines)
         if drill.before.undeclared_containers:

@@ -37,6 +37,7 @@ from blackstart.drills.workloads.leftovers import find_leftover_canaries, remove
 from blackstart.drivers.base import Clock, SiteDrivers
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, JournalError, Refusal
+from blackstart.model.hypervisors.guest_access import consenting_containers
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 
@@ -189,6 +190,7 @@ class LeftoverFaultReverter:
         inventory = self.site.inventory
         names = (*inventory.nodes, *inventory.guests)
         hosts = [name for name in names if inventory.ssh_of(name) is not None]
+        hosts += consenting_containers(inventory)
         answers = gather(
             {host: partial(self.site.deadmen.traces, host) for host in hosts},
             workers=WORKERS,

@@ -27,7 +27,10 @@ from blackstart.model.faults.service_target import ServiceTarget, service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
 from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
+from blackstart.model.hypervisors.guest_access import enterable_containers
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.durations import format_time_left
@@ -309,6 +312,10 @@ def poll_until_proven(  # noqa: PLR0913
 def manual_command(inventory: Inventory, host: str, command: str) -> str:
     """Return the shell command with which a person can run ``command`` on a host."""
     words = shlex.quote(command)
+    if host in enterable_containers(inventory):
+        node_name, guest_id = inventory.guests[host].node, guest_id_and_tool(inventory, host).id
+        commands = GuestCommands(hypervisor_of(inventory, node_name).api, guest_id, is_vm=False)
+        return manual_command(inventory, node_name, commands.command("exec", "-- sh -c", words))
     if inventory.rack is not None:
         return f"{program_command()} rack ssh {host} -- {words}"
     node, access = inventory.nodes.get(host), inventory.ssh_of(host)

@@ -30,6 +30,7 @@ from blackstart.errors import DriverError, Refusal, Rejected, scenario_error
 from blackstart.linux.systemd import parse_blocks, quote_units
 from blackstart.model.faults.service_target import ServerProtocol, ServiceTarget
 from blackstart.model.hosts.service_units import SERVER_UNITS
+from blackstart.model.hypervisors.guest_access import service_access_refusal
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.hosting import server_addresses
 from blackstart.observe.services.roles import units_allowed_by_role
@@ -74,7 +75,8 @@ class ServerFault(UndoStepReverter):
             name: str(machine.address)
             for name, machine in (inventory.nodes | inventory.guests).items()
         }
-        locator = ServerLocator(site.runner, machines, hosts_with_login(inventory))
+        refusals = {name: service_access_refusal(inventory, name) for name in inventory.guests}
+        locator = ServerLocator(site.runner, machines, hosts_with_login(inventory), refusals)
         addresses = server_addresses(inventory, self.protocol, self.target)
         return locator.find(self.target, addresses, PORTS[self.protocol])
 

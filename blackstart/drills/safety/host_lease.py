@@ -19,6 +19,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import UNIT_PREFIX
+from blackstart.model.hypervisors.guest_access import consenting_containers
 from blackstart.model.outages.subjects import AT_ONCE, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.printable import printable
@@ -122,11 +123,8 @@ def hosts_to_read(inventory: Inventory) -> list[str]:
     This includes every node: it runs the timers for its guests, and another controller's inventory
     may have other consents.
     """
-    return [
-        host
-        for host in hosts_with_login(inventory)
-        if host in inventory.nodes or inventory.may_break(host)
-    ]
+    hosts = (*hosts_with_login(inventory), *consenting_containers(inventory))
+    return [host for host in hosts if host in inventory.nodes or inventory.may_break(host)]
 
 
 def describe_holder(statuses: Mapping[str, HostLeaseStatus]) -> str:

@@ -108,7 +108,7 @@ def render_ssh_guests(found: SshGuestEntries, hosts: HostInventoryEntries) -> It
         body = _identifying_keys(item.name, item.node, seen, item.hypervisor)
         body |= {"address": item.known.address, "mac": item.known.mac}
         yield from render_guest_entry(
-            item.name, seen.facts, body, hosts.ssh_override_entry(item.name)
+            item.name, seen.facts, body, hosts.guest_entry(item.name, item.known.address)
         )
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"

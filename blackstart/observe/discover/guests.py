@@ -105,7 +105,7 @@ def render_guests_section(
         yield "# Remove the `{}` when you add a guest."
         yield "guests: {}"
     for item in found.placed:
-        yield from _render_guest(item, hosts.ssh_override_entry(item.name))
+        yield from _render_guest(item, hosts.guest_entry(item.name, item.known.address))
     yield from more
     for why in found.left_out:
         yield f"  # left out: {one_line(why)}"

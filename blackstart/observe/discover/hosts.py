@@ -216,6 +216,11 @@ class HostInventoryEntries:
                 return entries | _ssh_override(item.host, self.hosts) | item.host.runs_entry
         return {}
 
+    def guest_entry(self, name: str, address: str) -> dict[str, Any]:
+        """Return a guest's ``ssh:`` and ``runs:``, where needed. A resolver needs no login."""
+        runs = {"runs": ["dns"]} if address in self.hosts.guest_resolvers else {}
+        return runs | self.ssh_override_entry(name)
+
     def ssh_entry_or_disabled(self, name: str) -> dict[str, Any]:
         """Return a node's ``ssh:`` entry, which is ``ssh: none`` if the node was not read."""
         asked = not self.hosts or any(item.name == name for item in self.placed)

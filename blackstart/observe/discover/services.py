@@ -258,8 +258,9 @@ def render_dns_proposal(
         servers[_unused_label(declared.get(address, "dns"), servers)] = {"address": address, **host}
     names = _common_node_names([*resolvers.values()], nodes)
     entries = {name: {"addresses": [*addresses]} for name, addresses in names.items()}
-    yield f"# decide: the hosts' DNS runs in a guest ({', '.join(resolvers)}). Drills test it"
-    yield "#   anyway. To give it a budget and names that it must resolve, add this to `dns:`."
+    yield f"# decide: the hosts' DNS runs in a guest ({', '.join(resolvers)}). To restart it in a"
+    yield "#   drill, a virtual machine needs `ssh: true`; an LXC or Incus container does not."
+    yield "#   To give it a budget and names that it must resolve, add this to `dns:`."
     section = {"servers": servers, "names": entries or {"NAME": {"addresses": ["ADDRESS"]}}}
     yield from (f"# {line}" for line in dump_yaml({"dns": section}).splitlines())
     yield ""

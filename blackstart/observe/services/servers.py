@@ -61,15 +61,21 @@ class NetworkServer:
 class ServerLocator:
     """Follows a request through port forwarding to its server. Methods raise ``DriverError``.
 
-    ``machines`` has the address of each declared machine, and ``logins`` those that can be read.
+    ``machines`` has the address of each declared machine, and ``logins`` those with an ssh login.
+    ``guests`` maps each guest to the reason why it cannot be read, which is empty if it can.
     """
 
     def __init__(
-        self, runner: CommandRunner, machines: Mapping[str, str], logins: Collection[str]
+        self,
+        runner: CommandRunner,
+        machines: Mapping[str, str],
+        logins: Collection[str],
+        guests: Mapping[str, str] | None = None,
     ) -> None:
         self._runner = runner
         self._machines = {name: ip_address(address) for name, address in machines.items()}
         self._logins = logins
+        self._guests = guests or {}
         self._network = cache(partial(read_network, runner))
         self._listeners = cache(partial(read_listeners, runner))
         self._services = cache(partial(read_services, runner))
@@ -111,7 +117,9 @@ class ServerLocator:
 
     def _arrive(self, host: str, address: Address, port: int, hops: int) -> Iterator[NetworkServer]:
         """Yield the servers that may get a request that reaches a host from its network."""
-        if host not in self._logins:
+        if refusal := self._guests.get(host):
+            raise Rejected(refusal)
+        if host not in self._logins and host not in self._guests:
             raise Rejected(f"requests go to {host}, which has no ssh login")
         interface = self._interface(host, address)
         if interface is not None and interface.namespace != HOST_NAMESPACE:
@@ -199,7 +207,7 @@ class ServerLocator:
             return NetworkServer(ServiceTarget(host, pod.qualified_name, "pod"), pod)
         process = f"{listener.program} (PID {listener.pid} on {host})"
         if listener.manager == cgroups.GUEST:
-            raise Rejected(f"{process} runs in a guest; declare that guest with `ssh: true`")
+            raise Rejected(f"{process} runs in a guest; declare that guest as the server's `host:`")
         services = self._services(host)
         owner = next(
             (service for service in services.running if listener.pid in service.pids), None

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 
+from blackstart.model.hypervisors.guest_access import consenting_containers
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.inventory import Inventory
 
@@ -43,7 +44,7 @@ class PytestSuiteHosts:
 
     @classmethod
     def from_inventory(cls, inventory: Inventory, targets: Iterable[str]) -> PytestSuiteHosts:
-        """Return the hosts with an ssh login. Those among ``targets`` are the defaults."""
+        """Return the hosts that can be reached. Those among ``targets`` are the defaults."""
         logins = hosts_with_login(inventory)
         pairs = []
         for name in logins:
@@ -54,8 +55,9 @@ class PytestSuiteHosts:
             pairs += [(alias, name) for alias in names]
         uses = Counter(alias for alias, _ in pairs)
         aliases = {alias: name for alias, name in pairs if uses[alias] == 1}
-        defaults = tuple(name for name in dict.fromkeys(targets) if name in logins)
-        return cls(aliases | {name: name for name in logins}, defaults)
+        reachable = (*logins, *consenting_containers(inventory))
+        defaults = tuple(name for name in dict.fromkeys(targets) if name in reachable)
+        return cls(aliases | {name: name for name in reachable}, defaults)
 
 
 class SuiteTestOutcome(StrEnum):

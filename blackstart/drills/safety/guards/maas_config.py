@@ -26,7 +26,8 @@ class MaasConfigurationGuard:
         hosts = [
             host
             for host in maas_hosts(site.inventory)
-            if site.inventory.ssh_of(host) and _restarts_maas(request, host)
+            if site.inventory.ssh_of(host) or host == request.plan.undo_host
+            if _restarts_maas(request, host)
         ]
         if not hosts or site.rejected_configs is None:
             return SafetyGuardApproval("this fault restarts no real MAAS", applies=False)

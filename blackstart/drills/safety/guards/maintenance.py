@@ -34,7 +34,8 @@ class NoMaintenanceRunningGuard:
         inside = [
             name
             for name, guest in site.inventory.guests.items()
-            if guest.ssh and guest.running and name in request.expected_down | offline
+            if guest.ssh or name == request.plan.undo_host
+            if guest.running and name in request.expected_down | offline
         ]
         inspected = (*_nodes_to_inspect(request), *inside)
         hosts = request.read_hosts(self.name, site.circumstances.running_maintenance, inspected)

@@ -10,6 +10,7 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
+from blackstart.drills.safety.guest_logins import describe_missing_login
 from blackstart.model.hosts.fstab import server_in
 from blackstart.model.site.without_ssh import (
     GRANT,
@@ -30,16 +31,15 @@ class NoLoginGuard:
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if an affected node without a login has a role that cannot be judged.
 
-        Only a simulation can plan a change inside a guest without a login, so it gets a warning.
+        A simulation also gets a warning about a guest that would need a login for the fault.
         """
-        inventory = request.site.inventory
-        changed_host = request.plan.undo_host
-        guest = inventory.guests.get(changed_host or "")
-        if request.site.simulated and guest is not None and not guest.ssh:
-            return PermissionRefusalMessage(
-                f"{request.plan.fault} runs inside {changed_host}, which has no login; add "
-                "`ssh: true` to that guest, or drill it with guest-reboot"
-            )
+        plan = request.plan
+        host, is_service = plan.undo_host or "", bool(plan.targeted_services)
+        refusal = describe_missing_login(
+            request.site.inventory, plan.fault, host, is_service=is_service
+        )
+        if refusal and request.site.simulated:
+            return PermissionRefusalMessage(refusal)
         hosts = request.affected_nodes_without_login
         problems = [problem for host in hosts for problem in _unjudged_roles(request, host)]
         if not request.is_outlook:
