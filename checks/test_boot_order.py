@@ -22,7 +22,7 @@ def test_boot_does_not_wait_for_itself(
     machine: str, boot_graph: BootGraph, inventory: Inventory
 ) -> None:
     """A hypervisor's boot does not wait for a mount that depends on one of its own guests."""
-    if inventory.nodes[machine].role != "hypervisor":
+    if inventory.nodes[machine].role != "hypervisor" and inventory.nodes[machine].api is None:
         pytest.skip(f"{machine} is not a hypervisor (inventory: nodes.{machine}.role)")
     boot = f"{BootGraphPartKind.BOOT}/{machine}"
     found = [cycle for cycle in find_boot_dependency_cycles(boot_graph) if boot in cycle.parts]

@@ -61,7 +61,7 @@ def test_own_name_is_an_address_of_its_own(
     With 127.* or any other address, pmxcfs hangs and blocks the boot. Root's authorized_keys is a
     link into its /etc/pve, so the repair then needs the console.
     """
-    if inventory.nodes[machine].role != "hypervisor":
+    if inventory.nodes[machine].role != "hypervisor" and inventory.nodes[machine].api is None:
         pytest.skip(f"{machine} is not a hypervisor (inventory: role)")
     facts = boot_facts(host_boot_facts, machine)
     if machine not in proxmox_cluster_members(inventory) and PMXCFS not in value_of(

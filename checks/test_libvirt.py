@@ -131,7 +131,13 @@ def test_domains_start_with_their_host(
     staying = [
         it for it in _domains_expected_to_run(facts, inventory, libvirt_host) if not it.autostart
     ]
-    virsh = libvirt_connection_of(inventory, libvirt_host).by_hand
+    connection = libvirt_connection_of(inventory, libvirt_host)
+    if staying and connection.is_truenas:
+        raise Unproven(
+            f"TrueNAS starts its guests without libvirt's autostart; check Start on Boot for "
+            f"{', '.join(domain.name for domain in staying)}, or run test_node_reboot"
+        )
+    virsh = connection.by_hand
     fixes = [
         GuestCommands(
             "libvirt", safe_domain_name_or_uuid(domain.name, domain.uuid), virsh=virsh

@@ -34,6 +34,7 @@ from blackstart.runtime.invocation import (
     pytest_command,
 )
 from blackstart.runtime.location import HERE, give_to_caller
+from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.shipped import (
     PACKAGE,
     resolve_test_argument,
@@ -185,6 +186,8 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     if world is not None:
         raise UsageError(WORLD_ALONE)
     planned = "--plan" in pytest_args
+    if inventory.rack is None:
+        require_linux("a real drill")
     if inventory.rack is None and arm is None and not planned and not is_given("inventory_file"):
         raise _default_site_not_armed(inventory.site)
     prompt_before_pytest(inventory)
@@ -287,6 +290,7 @@ def _drill_twins(
     keep: bool,
 ) -> int:
     """Run drills on twins, write their report, and return their exit code."""
+    require_linux("--twin")
     prompt_before_pytest(inventory)
     site_options = f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"
     with _publishing(inventory, SiteKind.TWIN, pytest_args) as (_, options):

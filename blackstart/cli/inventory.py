@@ -14,6 +14,7 @@ from blackstart.cli.options import JSON_PRINTED
 from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.loader.schema import json_schema
+from blackstart.model.hypervisors.guest_tools import API_ADVICE
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import (
     SITE_SETTING,
@@ -75,6 +76,9 @@ def check(file: Path | None, option: Path | None, as_json: bool) -> None:
         click.echo(json.dumps(document))
     else:
         click.echo(f"{file}: {summarise_inventory(site, today)}")
+    for name, node in site.nodes.items():
+        if node.api is None and site.guests_of(name):
+            click.echo(f"warning: {name} has guests, but no `api:`; {API_ADVICE}", err=True)
 
 
 @inventory.command(short_help="Make an inventory the default site of this directory.")

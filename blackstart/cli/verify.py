@@ -42,6 +42,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.reports import verify as result
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.invocation import blackstart_command, program_command
+from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.output import console, new_file, write_new
@@ -167,6 +168,8 @@ def verify(  # noqa: PLR0913 - an option each
     """
     when = _upgrade_stage(before, after, engine)
     twin = take_twin_options(given, upgrade=when == BEFORE, engine=engine)
+    if twin is not None and engine is None:
+        require_linux("--twin")
     awaits_reboot = after is not None and not when
     if awaits_reboot and (no_state or only_own):
         raise UsageError(f"--after {after} compares states; leave out --no-state and --only-own")

@@ -66,6 +66,8 @@ class GuestCommandRunner:
     vmid: GuestId
     kind: str
     max_timeout_s: float = math.inf
+    libvirt_uri: str = ""
+    """The connection, if it is not ``qemu:///system``."""
 
     def line(self, command: str, *, timeout_s: float, has_input: bool = False) -> str:
         """Return the command line that the node runs to execute ``command`` in the guest."""
@@ -81,7 +83,8 @@ class GuestCommandRunner:
                 Path(__file__).with_name("libvirt").joinpath("guest_exec.py").read_text("utf-8")
             )
             program = shlex.join([source, str(self.vmid), str(seconds + 2 * KILL_AFTER_S)])
-            return f"{_LIBVIRT_RUNS}\n{decode or ': | '}python3 -BISc {program} {words}"
+            uri = self.libvirt_uri and f"BLACKSTART_LIBVIRT_URI={shlex.quote(self.libvirt_uri)} "
+            return f"{_LIBVIRT_RUNS}\n{decode or ': | '}{uri}python3 -BISc {program} {words}"
         if self.kind == "attach":
             return f"{decode}lxc-attach -n {self.vmid} --clear-env -- {words}"
         if self.kind == "lxc":
@@ -168,8 +171,10 @@ class GuestRunnerViaHypervisor:
         kind = str(identity.tool.kind) if api == "proxmox" else api
         others = proxmox_cluster_members(inventory) if api == "proxmox" else ()
         nodes = filter(inventory.ssh_of, dict.fromkeys((self._last_node[name], *others)))
+        uri = inventory.nodes[guest.node].libvirt_uri or ""
         return [
-            GuestCommandRunner(self._runner, node, identity.id, kind, MAX_READ_S) for node in nodes
+            GuestCommandRunner(self._runner, node, identity.id, kind, MAX_READ_S, uri)
+            for node in nodes
         ]
 
 

@@ -17,6 +17,7 @@ from blackstart.drivers.sudo import PASSWORDS, RootAccessMode, SudoSession
 from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
 from blackstart.pace import timeout_factor
+from blackstart.runtime.operating_system import require_linux
 
 GRACE_S = 4.0
 """Extra time for timeout(1) to end the command itself, with KILL if necessary."""
@@ -33,6 +34,10 @@ class LocalCommandRunner:
     here: Collection[str]
     others: CommandRunner
     sudo: SudoSession | None = None
+
+    def __post_init__(self) -> None:
+        if self.here:
+            require_linux("reading localhost")
 
     def run(
         self, host: str, command: str, *, timeout_s: float, stdin: str | None = None

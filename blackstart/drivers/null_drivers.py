@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from blackstart.errors import Rejected
+from blackstart.model.hypervisors.guest_tools import API_ADVICE
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.inventory import Guest
 from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_record
@@ -17,6 +18,7 @@ from blackstart.model.snapshots.precondition_facts import (
 )
 
 WHY = "the inventory declares no hypervisor API (`proxmox:` and `api: proxmox` of a node)"
+_WHY_NO_GUESTS = f"the inventory declares no hypervisor API; {API_ADVICE}"
 SOURCE = "inventory"
 
 
@@ -28,7 +30,7 @@ class NullGuestControl:
 
     def observe(self) -> Mapping[str, GuestFacts]:
         """Return every declared guest, with all of its facts unknown."""
-        return {name: unknown_record(GuestFacts, SOURCE, WHY) for name in self._guests}
+        return {name: unknown_record(GuestFacts, SOURCE, _WHY_NO_GUESTS) for name in self._guests}
 
     def status(self, guest: str) -> str:
         """Raise ``Rejected``, because no API can report the guest's status."""

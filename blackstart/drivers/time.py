@@ -21,9 +21,10 @@ class SystemClock:
         """Return seconds that only increase, whatever NTP does to the wall clock.
 
         They include time in suspend (``CLOCK_BOOTTIME`` of clock_gettime(2)), because leases expire
-        and outages continue meanwhile. ``CLOCK_MONOTONIC`` leaves that time out.
+        and outages continue meanwhile. Linux's ``CLOCK_MONOTONIC`` leaves that time out; that of
+        macOS, which has no ``CLOCK_BOOTTIME``, includes it.
         """
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
+        return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
     def wall(self) -> float:
         """Return the seconds since the epoch."""

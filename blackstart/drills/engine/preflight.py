@@ -57,6 +57,7 @@ from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import SLOWNESS, paced
 from blackstart.runtime.invocation import inventory_file
+from blackstart.runtime.operating_system import require_linux
 
 
 def with_present_placement(site: SiteDrivers) -> SiteDrivers:
@@ -227,6 +228,7 @@ class DrillPreflight(DrillComponent):
         title = ", ".join(f"{fault.name} {fault.target}" for fault in drill.faults)
         with self.log.phase("guard", title):
             if self.site.kind is SiteKind.REAL:
+                require_linux("a real drill")
                 refuse_on_shared_kernel(drill.faults)
             drill.lease.acquire()
             for message in close_drills_without_journal(self.site, drill.options.leases):

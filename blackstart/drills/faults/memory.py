@@ -67,7 +67,7 @@ from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hosts.oom import killed_cgroup
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
-from blackstart.model.hypervisors.guest_tools import TOOLS
+from blackstart.model.hypervisors.guest_tools import find_tool
 from blackstart.model.outages.subjects import subjects_on
 from blackstart.model.site.hosting import has_guests
 from blackstart.model.values.text import join_first
@@ -228,7 +228,7 @@ class GuestOomFault(_FillUntilOomFault):
         """Return whether the kill stopped a virtual machine, or a process in a container."""
         for start in plan.undo:
             if isinstance(start, StartGuestStep) and kill.killed_process_of(start.vmid):
-                tool = TOOLS[start.tool]
+                tool = find_tool(start.tool)
                 if tool.kind == "lxc":  # it stays up, and its comparison shows what it has lost
                     return True
                 status = tool.status.format(id=start.vmid)

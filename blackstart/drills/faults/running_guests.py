@@ -14,7 +14,7 @@ from blackstart.errors import Rejected
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.model.hypervisors.guest_ids import hypervisor_of
 from blackstart.model.hypervisors.guest_network import nic_macs
-from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool, find_tool
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
@@ -63,7 +63,7 @@ def list_running_guests(
     found: list[tuple[Tool, GuestId, dict[str, str]]] = []
     for line in result.stdout.splitlines():
         first, _, rest = line.partition(" ")
-        if first in TOOLS:
+        if first in TOOLS or first.startswith("virsh:/"):
             found.append((first, int(rest) if rest.isdigit() else rest, {}))
         else:
             found[-1][2][first.rstrip(":")] = rest
@@ -86,5 +86,5 @@ def refuse_transient_guests(node: str, guests: Iterable[RunningGuest]) -> None:
         names = ", ".join(guest.name or str(guest.id) for guest in lost)
         raise Rejected(
             f"{node} has no persistent definition of {names}, so stopping the guest would delete "
-            f"it: {TOOLS[lost[0].tool].make_persistent}, or stop the guest first"
+            f"it: {find_tool(lost[0].tool).make_persistent}, or stop the guest first"
         )

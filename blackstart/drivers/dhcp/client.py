@@ -8,6 +8,7 @@ listing the servers takes no address from the pool.
 from __future__ import annotations
 
 import asyncio
+import errno
 import re
 import secrets
 import socket
@@ -238,6 +239,8 @@ class DhcpSocketAddresses:
 
         Raises ``OSError``, for example without the necessary privileges.
         """
+        if not hasattr(socket, "SO_BINDTODEVICE"):
+            raise OSError(errno.ENOPROTOOPT, "that needs Linux")
         made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         try:
             made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

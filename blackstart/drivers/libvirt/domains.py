@@ -6,7 +6,7 @@ import html
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import datetime
-from functools import partial
+from functools import cache, partial
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.libvirt.guests import addresses_seen_by_host, read_domain
@@ -172,6 +172,7 @@ _DRIVES = "drives() { every 'domblklist --inactive --details' Type; }"
 _USED = re.compile(r"\s*<source (network|pool)='([^']*)'.*")
 
 
+@cache
 def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
     virsh, of_containers = connection.virsh, connection == LXC
     start = f"{connection.has_started}\n{_SH('every', VIRSH=virsh)}"
@@ -185,26 +186,28 @@ def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
         shell_section("disks", 10, start + drives + _SH("disks", VIRSH=virsh)),
         shell_section("needed", 10, networks + needed),
         SCRIPTS,
-        ENDS[connection],
+        ENDS[LXC if of_containers else QEMU],
     )
 
 
 NO_VIRSH = "virsh is not installed"
 _REQUIRE_VIRSH = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
 SECTIONS = {it: _build_sections(it) for it in CONNECTIONS.values()}
-LISTED = {
-    it: shell_section(
-        "listed", 8, f"{_REQUIRE_VIRSH}\n{it.has_started}\n{it.virsh} list --all --uuid"
-    )
-    for it in CONNECTIONS.values()
-}
+
+
+def _list_section(connection: LibvirtConnection) -> ScriptSection:
+    script = f"{_REQUIRE_VIRSH}\n{connection.has_started}\n{connection.virsh} list --all --uuid"
+    return shell_section("listed", 8, script)
+
+
+LISTED = {it: _list_section(it) for it in CONNECTIONS.values()}
 
 
 def list_domains(
     runner: CommandRunner, host: str, connection: LibvirtConnection = QEMU
 ) -> tuple[str, ...]:
     """Return the UUIDs of all domains. Raises ``Rejected`` or ``TimedOut``."""
-    answer = run(runner, host, (LISTED[connection],), timeout_s=LIST_S)["listed"]
+    answer = run(runner, host, (_list_section(connection),), timeout_s=LIST_S)["listed"]
     answer.raise_for_error(f"virsh on {host}")
     return tuple(line for line in answer.lines if line.strip())
 
@@ -223,7 +226,7 @@ def query_domains(
     runner: CommandRunner, host: str, connection: LibvirtConnection
 ) -> Mapping[str, ScriptSectionOutput]:
     """Fetch the domain definitions, then test what they refer to. Raises ``DriverError``."""
-    answers = dict(run(runner, host, SECTIONS[connection], timeout_s=TIMEOUT_S))
+    answers = dict(run(runner, host, _build_sections(connection), timeout_s=TIMEOUT_S))
     named: list[LibvirtResourceReference] = []
     if answers["domain_xml"].error is None:
         try:
@@ -321,7 +324,7 @@ def survey_domains(
 ) -> Domains:
     """Read every domain whose name or UUID is not in ``skip``; never raises ``DriverError``."""
     source = f"ssh {host}: virsh dominfo"
-    asked = [it for it in SECTIONS[connection] if it.name == "domains"]
+    asked = [it for it in _build_sections(connection) if it.name == "domains"]
     try:
         seen = _parse_domains(
             source, run(runner, host, asked, timeout_s=TIMEOUT_S, patience=patience)["domains"]

@@ -15,7 +15,12 @@ from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.survey import Domains
 from blackstart.model.hypervisors.domain_needs import Kind
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, libvirt_connection_of
-from blackstart.model.hypervisors.libvirt_guests import NOT_STARTED
+from blackstart.model.hypervisors.libvirt_guests import (
+    NOT_STARTED,
+    TRUENAS_SOCKET,
+    TRUENAS_URI,
+    connection_for,
+)
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.readiness import LibvirtFacts
 
@@ -46,6 +51,7 @@ class LibvirtDriver(SshHypervisorDriver[LibvirtFacts]):
     signs = (
         "/run/libvirt/libvirt-sock",
         "/run/libvirt/virtqemud-sock",
+        TRUENAS_SOCKET,
         "/etc/libvirt/qemu/autostart/*.xml",
     )
     facts = LibvirtFacts
@@ -69,7 +75,9 @@ class LibvirtDriver(SshHypervisorDriver[LibvirtFacts]):
         return f"libvirt, {len(uuids)} guests"
 
     def discover_guests(self, runner: CommandRunner, host: str) -> Domains:
-        return domains.survey_domains(runner, host, patience=DISCOVERY_PATIENCE)
+        is_truenas = runner.run(host, f"test -e {TRUENAS_SOCKET}", timeout_s=domains.LIST_S).ok
+        connection = connection_for(TRUENAS_URI if is_truenas else None)
+        return domains.survey_domains(runner, host, connection, patience=DISCOVERY_PATIENCE)
 
     def read_undeclared_guests(
         self, runner: CommandRunner, inventory: Inventory, host: str

@@ -9,6 +9,7 @@ from __future__ import annotations
 import base64
 import ctypes
 import json
+import os
 import sys
 import time
 from collections.abc import Callable
@@ -25,7 +26,8 @@ def connect(name: str, timeout_s: int) -> Agent:
     look_up = core.virDomainLookupByUUIDString if is_uuid else core.virDomainLookupByName
     core.virConnectOpen.restype = look_up.restype = ctypes.c_void_p
     qemu.virDomainQemuAgentCommand.restype = ctypes.c_char_p
-    connection = ctypes.c_void_p(core.virConnectOpen(b"qemu:///system") or sys.exit(1))
+    uri = os.environ.get("BLACKSTART_LIBVIRT_URI", "qemu:///system")
+    connection = ctypes.c_void_p(core.virConnectOpen(uri.encode()) or sys.exit(1))
     domain = ctypes.c_void_p(look_up(connection, name.encode()) or sys.exit(1))
 
     def call(command: str, arguments: dict[str, Any]) -> Any:

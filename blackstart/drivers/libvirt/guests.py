@@ -93,13 +93,18 @@ def _parse_container_state(output: str) -> Told:
 
 
 _ASK_AGENT = '{"execute":"guest-network-get-interfaces"}'
-_AGENT = LibvirtGuestCommands(
-    name="qemu-agent-command",
-    question=f"""exec {QEMU.virsh} qemu-agent-command --timeout 4 "$1" '{_ASK_AGENT}'""",
-    read=_parse_agent_reply,
-    process='ps -o etimes=,rss= -p "$pid"',
-    shutdown=f"{QEMU.virsh} shutdown {{domain}}",
-)
+
+
+def _agent_commands(connection: LibvirtConnection) -> LibvirtGuestCommands:
+    return LibvirtGuestCommands(
+        name="qemu-agent-command",
+        question=f"""exec {connection.virsh} qemu-agent-command --timeout 4 "$1" '{_ASK_AGENT}'""",
+        read=_parse_agent_reply,
+        process='ps -o etimes=,rss= -p "$pid"',
+        shutdown=f"{connection.virsh} shutdown {{domain}}",
+    )
+
+
 # The process that libvirt starts has one child, the container's init. If systemctl reports no
 # state, that is an error: another init does not show whether it has booted.
 _NAMESPACES = LibvirtGuestCommands(
@@ -125,7 +130,14 @@ exec nsenter --net --target "$first" ip -json address show""",
     # `lxc-enter-namespace` fails with cgroup v2. A container's ID is the PID of its init's parent.
     shutdown=f"{LXC.virsh} domid {{domain}} | xargs pkill --signal RTMIN+4 --oldest --parent",
 )
-INSIDES: Mapping[LibvirtConnection, LibvirtGuestCommands] = {QEMU: _AGENT, LXC: _NAMESPACES}
+INSIDES: Mapping[LibvirtConnection, LibvirtGuestCommands] = {
+    QEMU: _agent_commands(QEMU),
+    LXC: _NAMESPACES,
+}
+
+
+def _guest_commands(connection: LibvirtConnection) -> LibvirtGuestCommands:
+    return INSIDES.get(connection) or _agent_commands(connection)
 
 
 # --- Guest control
@@ -159,7 +171,9 @@ def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
         shell_section("info", 6, f'{connection.has_started}\n{connection.info}\ninfo "$1"'),
         shell_section("cards", 6, virsh_script('domiflist --inactive "$1"')),
         shell_section("disks", 6, disks),
-        shell_section("inside", 6, f"{connection.has_started}\n{INSIDES[connection].question}"),
+        shell_section(
+            "inside", 6, f"{connection.has_started}\n{_guest_commands(connection).question}"
+        ),
     )
 
 
@@ -197,7 +211,7 @@ printf '%s\n' "$info" | sed -n 's/^State: *//p'
 name=$(printf '%s\n' "$info" | sed -n 's/^Name: *//p')
 [ ! -e "/run/libvirt/{connection.driver}/$name.pid" ] || {{
     pid=$(cat "/run/libvirt/{connection.driver}/$name.pid")
-    {INSIDES[connection].process}
+    {_guest_commands(connection).process}
 }}
 true"""
 
@@ -208,7 +222,7 @@ def _reboot_script(connection: LibvirtConnection, domain: GuestId, unit: str) ->
     It runs in its own systemd unit, so that the guest is started even if the harness disappears or
     the shutdown takes longer than the harness waits.
     """
-    virsh, shutdown = connection.virsh, INSIDES[connection].shutdown.format(domain=domain)
+    virsh, shutdown = connection.virsh, _guest_commands(connection).shutdown.format(domain=domain)
     return f"""\
 {connection.info}
 info=$(info {domain}) || exit 1
@@ -357,7 +371,7 @@ def read_domain(
     onboot = propagate_unknown(autostart)
     if autostart.value is not None:
         onboot = Observed[bool](source=autostart.source, value=autostart.value == "enable")
-    inside = INSIDES[connection]
+    inside = _guest_commands(connection)
     booted, interfaces = _boot_state_and_addresses(
         f"{source} {inside.name} {domain}", inside, answers, status
     )

@@ -225,11 +225,12 @@ def _enable_dead_peer_detection(connection: Connection) -> None:
 
     paramiko sends keepalives but never checks for a reply, and TCP alone would wait for a quarter
     of an hour. TCP_USER_TIMEOUT (tcp(7)) turns an unacknowledged keepalive into an error.
+    Only Linux has it; elsewhere, a dead connection costs each command its timeout.
     """
     connection.transport.set_keepalive(KEEPALIVE_S)
     raw = connection.transport.sock
     raw.settimeout(IDLE_S)
-    if raw.family != socket.AF_UNIX:
+    if raw.family != socket.AF_UNIX and hasattr(socket, "TCP_USER_TIMEOUT"):
         raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, PEER_SILENCE_S * 1000)
 
 

@@ -14,7 +14,7 @@ from blackstart.model.faults.undo import (
     Unit,
     unit_argument,
 )
-from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.hypervisors.guest_tools import GuestId, Tool, find_tool
 from blackstart.model.site.sections import Mac, ShellLine
 
 
@@ -72,11 +72,11 @@ class StopGuestStep(FaultStep):
 
     def possible(self) -> str:
         """Return a shell test that succeeds if the guest is running."""
-        tool = TOOLS[self.tool]
+        tool = find_tool(self.tool)
         return tool.only_with(self.mac, self.vmid, tool.runs(self.vmid))
 
     def command(self) -> str:
-        tool = TOOLS[self.tool]
+        tool = find_tool(self.tool)
         return tool.only_with(self.mac, self.vmid, tool.stop.format(id=self.vmid))
 
     def undo(self) -> tuple[UndoStep, ...]:

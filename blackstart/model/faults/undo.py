@@ -10,7 +10,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.faults.steps import PATIENCE_S, LeftoverCheck, UndoStep
-from blackstart.model.hypervisors.guest_tools import TOOLS, GuestCliTool, GuestId, Tool
+from blackstart.model.hypervisors.guest_tools import GuestCliTool, GuestId, Tool, find_tool
 from blackstart.model.site.sections import Mac, ShellLine
 
 __all__ = ["PATIENCE_S", "UndoStep"]
@@ -163,7 +163,7 @@ class StartGuestStep(UndoStep):
 
     @property
     def _tool(self) -> GuestCliTool:
-        return TOOLS[self.tool]
+        return find_tool(self.tool)
 
     @property
     def _start_command(self) -> str:

@@ -13,7 +13,7 @@ from blackstart.model.network.site_network import HostNetwork
 from blackstart.model.snapshots.facts import GuestFacts
 from blackstart.model.values.observed import Observed, Record
 
-Kind = Literal[Api, "k3s-server", "k3s-agent", "nas"]
+Kind = Literal[Api, "k3s-server", "k3s-agent", "nas", "truenas-libvirt"]
 
 
 class SshDiscoveredGuest(Record):

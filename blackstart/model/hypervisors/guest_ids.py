@@ -13,7 +13,7 @@ from blackstart.model.hypervisors.guest_tools import (
     HypervisorKind,
     hypervisor,
 )
-from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, QEMU, LibvirtConnection
+from blackstart.model.hypervisors.libvirt_guests import LibvirtConnection, connection_for
 from blackstart.model.site.inventory import Guest, Inventory
 
 
@@ -37,7 +37,7 @@ def hypervisor_of(inventory: Inventory, node: str) -> HypervisorKind:
 def libvirt_connection_of(inventory: Inventory, node: str) -> LibvirtConnection:
     """Return the libvirt connection that a node uses."""
     declared = inventory.nodes.get(node)
-    return CONNECTIONS[declared.libvirt_uri] if declared and declared.libvirt_uri else QEMU
+    return connection_for(declared.libvirt_uri if declared else None)
 
 
 def guest_id_and_tool(inventory: Inventory, name: str) -> GuestIdentity:

@@ -21,7 +21,13 @@ from blackstart.model.hypervisors.hypervisor import (
     safe_domain_name_or_uuid,
 )
 from blackstart.model.hypervisors.incus_guests import INCUS
-from blackstart.model.hypervisors.libvirt_guests import LIBVIRT, LIBVIRT_LXC, LXC
+from blackstart.model.hypervisors.libvirt_guests import (
+    LIBVIRT,
+    LIBVIRT_LXC,
+    SOCKET_URI,
+    connection_for,
+    libvirt_hypervisor,
+)
 from blackstart.model.hypervisors.proxmox_guests import PROXMOX
 
 __all__ = [
@@ -40,12 +46,23 @@ HYPERVISORS: Mapping[Api, HypervisorKind] = {row.api: row for row in (PROXMOX, L
 ROWS: tuple[HypervisorKind, ...] = (*HYPERVISORS.values(), LIBVIRT_LXC)
 WITHOUT_API: Api = "proxmox"
 """The hypervisor assumed for a node without ``api:``; its guests have a vmid."""
+API_ADVICE = (
+    f"set the node's `api:` to one of {', '.join(HYPERVISORS)}; for another hypervisor, such as "
+    "XCP-ng or ESXi, declare each guest below `nodes:` with `role: host`"
+)
 TOOLS: dict[Tool, GuestCliTool] = {tool.name: tool for row in ROWS for tool in row.tools}
+
+
+def find_tool(name: Tool) -> GuestCliTool:
+    """Return the tool that a journal names. Raises ``KeyError`` for an unknown name."""
+    if name.startswith("virsh:"):
+        return hypervisor("libvirt", name.replace("virsh:", SOCKET_URI, 1)).tools[0]
+    return TOOLS[name]
 
 
 def hypervisor(api: str | None, libvirt_uri: str | None = None) -> HypervisorKind:
     """Return the hypervisor for a node's ``api:`` and ``libvirt_uri:``; Proxmox VE by default."""
-    if api == "libvirt" and libvirt_uri == LXC.uri:
-        return LIBVIRT_LXC
+    if api == "libvirt":
+        return libvirt_hypervisor(connection_for(libvirt_uri))
     rows = (row for name, row in HYPERVISORS.items() if name == api)
     return next(rows, HYPERVISORS[WITHOUT_API])

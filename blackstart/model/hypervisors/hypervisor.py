@@ -15,7 +15,9 @@ from typing import Annotated, Literal, Protocol
 from pydantic import AfterValidator, Field
 
 Api = Literal["proxmox", "libvirt", "incus"]
-Tool = Literal["qm", "pct", "virsh", "virsh-lxc", "incus"]
+SOCKET_PATH = r"(/[A-Za-z0-9_][A-Za-z0-9._-]*)+"
+Tool = Annotated[str, Field(pattern=rf"^(qm|pct|virsh|virsh-lxc|incus|virsh:{SOCKET_PATH})$")]
+"""The name of a tool in journals. ``virsh:PATH`` connects to QEMU's driver through that socket."""
 Kind = Literal["qemu", "lxc"]
 Vmid = Annotated[int, Field(ge=100, le=999_999_999)]
 _DOMAIN = re.compile(r"([A-Za-z_]|[0-9]+[A-Za-z._-])[A-Za-z0-9._-]{0,250}")

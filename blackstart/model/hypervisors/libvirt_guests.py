@@ -2,13 +2,34 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal
+from functools import cache
+from shlex import quote
+from typing import Annotated, Literal
 
-from blackstart.model.hypervisors.hypervisor import GuestCliTool, HypervisorKind
+from pydantic import AfterValidator
 
-LibvirtUri = Literal["qemu:///system", "lxc:///system"]
+from blackstart.model.hypervisors.hypervisor import SOCKET_PATH, GuestCliTool, HypervisorKind
+
+SOCKET_URI = "qemu+unix:///system?socket="
+"""Begins the URI of QEMU's driver at a socket other than the default one."""
+TRUENAS_SOCKET = "/run/truenas_libvirt/libvirt-sock"
+TRUENAS_URI = SOCKET_URI + TRUENAS_SOCKET
+_SOCKET_URI = re.compile(rf"qemu(?:\+unix)?:///system\?socket=({SOCKET_PATH})")
+
+
+def _validate_uri(uri: str) -> str:
+    if uri not in CONNECTIONS and not _SOCKET_URI.fullmatch(uri):
+        raise ValueError(
+            f"{uri!r} is not a local connection of libvirt; write qemu:///system, lxc:///system "
+            f"or {SOCKET_URI}PATH"
+        )
+    return uri
+
+
+LibvirtUri = Annotated[str, AfterValidator(_validate_uri)]
 NOT_STARTED = "libvirt has not started its guests yet"
 """Begins the error of a script that stops because a query would start libvirt."""
 TREES = """\
@@ -36,13 +57,20 @@ class LibvirtConnection:
 
     uri: LibvirtUri
     driver: Literal["qemu", "lxc"]
+    socket: str = ""
+    """The daemon's socket, if it is not the default one."""
+
+    @property
+    def is_truenas(self) -> bool:
+        """Whether the daemon belongs to TrueNAS, which starts the guests itself."""
+        return self.socket == TRUENAS_SOCKET
 
     @property
     def virsh(self) -> str:
         """The virsh command for scripts; ``--connect`` keeps non-root users off their session
         daemon.
         """
-        return f"virsh --connect {self.uri}"
+        return f"virsh --connect {quote(self.uri)}"
 
     @property
     def info(self) -> str:
@@ -60,7 +88,7 @@ info() {{
     @property
     def by_hand(self) -> str:
         """The virsh command to show to a user, who is assumed to be root on the host."""
-        return "virsh" if self == QEMU else f"virsh -c {self.uri}"
+        return "virsh" if self == QEMU else f"virsh -c {quote(self.uri)}"
 
     @property
     def has_started(self) -> str:
@@ -82,9 +110,19 @@ LXC = LibvirtConnection("lxc:///system", "lxc")
 CONNECTIONS: Mapping[LibvirtUri, LibvirtConnection] = {it.uri: it for it in (QEMU, LXC)}
 
 
-def _build_virsh_tool(
-    connection: LibvirtConnection, name: Literal["virsh", "virsh-lxc"], agent: str
-) -> GuestCliTool:
+def connection_for(uri: str | None) -> LibvirtConnection:
+    """Return the connection for a ``libvirt_uri:``; that of QEMU's driver by default."""
+    if match := _SOCKET_URI.fullmatch(uri or ""):
+        return LibvirtConnection(SOCKET_URI + match[1], "qemu", match[1])
+    return CONNECTIONS.get(uri or "", QEMU)
+
+
+def _build_virsh_tool(connection: LibvirtConnection) -> GuestCliTool:
+    name, agent = "virsh", "a channel `org.qemu.guest_agent.0`"
+    if connection == LXC:
+        name, agent = "virsh-lxc", "in a container, systemd"
+    elif connection.socket:
+        name = f"virsh:{connection.socket}"
     virsh = connection.virsh
     domains = f"$({virsh} list --all --uuid)"
     return GuestCliTool(
@@ -116,8 +154,10 @@ def _build_virsh_tool(
     )
 
 
-def _build_libvirt_hypervisor(connection: LibvirtConnection, tool: GuestCliTool) -> HypervisorKind:
-    virsh = connection.virsh
+@cache
+def libvirt_hypervisor(connection: LibvirtConnection) -> HypervisorKind:
+    """Return the description of libvirt, with the commands for one connection."""
+    virsh, tool = connection.virsh, _build_virsh_tool(connection)
     return HypervisorKind(
         api="libvirt",
         title="libvirt",
@@ -158,9 +198,5 @@ done""",
     )
 
 
-LIBVIRT = _build_libvirt_hypervisor(
-    QEMU, _build_virsh_tool(QEMU, "virsh", "a channel `org.qemu.guest_agent.0`")
-)
-LIBVIRT_LXC = _build_libvirt_hypervisor(
-    LXC, _build_virsh_tool(LXC, "virsh-lxc", "in a container, systemd")
-)
+LIBVIRT = libvirt_hypervisor(QEMU)
+LIBVIRT_LXC = libvirt_hypervisor(LXC)

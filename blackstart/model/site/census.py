@@ -151,7 +151,7 @@ def undeclared_keys(inventory: Inventory) -> dict[str, str]:
 
 
 def _with_discovered_hypervisor(node: Node, found: UndeclaredHostWorkloads | None) -> Node:
-    if found is None or found.api is None or node.api is not None:
+    if found is None or found.api is None or node.api not in (None, found.api):
         return node
     role = "hypervisor" if node.role == "host" else node.role
     changes = {"api": found.api, "libvirt_uri": found.libvirt_uri, "role": role}

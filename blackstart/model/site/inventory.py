@@ -307,7 +307,8 @@ class Node(InventorySection):
     """The hypervisor that runs the node's guests. Proxmox VE is reached as the section ``proxmox``
     says; libvirt and Incus are reached over ssh."""
     libvirt_uri: LibvirtUri | None = None
-    """The libvirt connection to use: ``lxc:///system`` for containers, otherwise QEMU's."""
+    """The libvirt connection to use instead of ``qemu:///system``: ``lxc:///system`` for
+    containers, or ``qemu+unix:///system?socket=PATH`` for another socket."""
     fingerprint: Fingerprint | None = None
     """The SHA-256 fingerprint of this node's API certificate; overrides ``proxmox.fingerprint``."""
     ssh: Ssh | None = None

@@ -8,7 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from blackstart.model.hypervisors.guest_tools import HYPERVISORS, HypervisorKind, hypervisor
+from blackstart.model.hypervisors.guest_tools import (
+    API_ADVICE,
+    HYPERVISORS,
+    HypervisorKind,
+    hypervisor,
+)
 from blackstart.model.site.document import (
     Document,
     InventoryProblem,
@@ -35,10 +40,8 @@ def _check_guest_nodes_exist(document: Document) -> Iterator[InventoryProblem]:
         if node not in nodes:
             remedy = did_you_mean(node, nodes)
             yield InventoryProblem(("guests", name, "node"), f"there is no node '{node}'", remedy)
-        elif section(nodes, node).get("role") in ("nas", "host"):
-            what = (
-                f"node '{node}' has `role: {section(nodes, node)['role']}` and can have no guests"
-            )
+        elif section(nodes, node).get("role") == "host":
+            what = f"node '{node}' has `role: host` and can have no guests"
             yield InventoryProblem(("guests", name, "node"), what, "name a hypervisor")
 
 
@@ -120,11 +123,23 @@ def _check_unique_guest_ids(document: Document) -> Iterator[InventoryProblem]:
             yield from _report_duplicates(occurrences(row.id_key), row.id_key)
 
 
+def _lacks_api(node: Document, guest: Document) -> bool:
+    """Return whether a guest's node needs ``api:``. One with a vmid implies Proxmox VE."""
+    if "address" not in node or "api" in node or node.get("role") == "host":
+        return False
+    id_keys = (row.id_key for row in HYPERVISORS.values())
+    return node.get("role") == "nas" or not any(key in guest for key in id_keys)
+
+
 def _check_guest_ids_fit_hypervisor(document: Document) -> Iterator[InventoryProblem]:
     """Report guests that lack the id or kind that their hypervisor needs, or have another's."""
     for name, guest in entries(document, "guests"):
         node, path = text(guest, "node") or "", ("guests", name)
         row = _hypervisor_of_node(document, node)
+        if _lacks_api(section(document, "nodes", node), guest):
+            what = f"node '{node}' has no `api:`, through which to read and control its guests"
+            yield InventoryProblem((*path, "node"), what, API_ADVICE)
+            continue
         if row.numbered:
             for key in ("vmid", "kind"):
                 if key not in guest:

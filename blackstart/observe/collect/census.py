@@ -19,7 +19,7 @@ from blackstart.model.hypervisors.guest_address import (
 )
 from blackstart.model.hypervisors.guest_ids import hypervisor_of, proxmox_cluster_members
 from blackstart.model.hypervisors.guest_tools import HypervisorKind, hypervisor
-from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS
+from blackstart.model.hypervisors.libvirt_guests import CONNECTIONS, TRUENAS_URI, connection_for
 from blackstart.model.network.address_map import guest_nics
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.model.results.cause import FindingRootCause
@@ -103,6 +103,8 @@ def _detect_hypervisor(
     found = UndeclaredHostWorkloads(api=declared.api, libvirt_uri=declared.libvirt_uri)
     if found.api is None and "proxmox" in kinds:
         found = UndeclaredHostWorkloads(api="proxmox")
+    elif (found.api, found.libvirt_uri) == ("libvirt", None) and TRUENAS_URI in kinds:
+        found = UndeclaredHostWorkloads(api="libvirt", libvirt_uri=TRUENAS_URI)
     gaps: list[FindingRootCause] = []
     for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
         is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
@@ -127,7 +129,9 @@ def _candidate_hypervisors(
     """Yield the hypervisors to query over ssh, the declared one first."""
     if own.api in OVER_SSH:
         yield hypervisor(own.api, own.libvirt_uri), own
-    for uri in filter(kinds.__contains__, CONNECTIONS):
+    for uri in filter(kinds.__contains__, (*CONNECTIONS, TRUENAS_URI)):
+        if connection_for(own.libvirt_uri).socket and connection_for(uri).driver == "qemu":
+            continue  # these are the files of the domains behind that socket
         yield hypervisor("libvirt", uri), UndeclaredHostWorkloads(api="libvirt", libvirt_uri=uri)
     for api in OVER_SSH:
         if api in kinds and api != "libvirt":
@@ -138,10 +142,10 @@ def _undeclared_domains(
     wires: DriverDependencies, node: str, tried: UndeclaredHostWorkloads, *, is_own: bool
 ) -> Domains:
     inventory: Inventory = wires.inventory
-    if not is_own:
-        changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
-        nodes = {node: inventory.nodes[node].model_copy(update=changes)}
-        inventory = inventory.model_copy(update={"nodes": nodes, "guests": {}})
+    changes = {"api": tried.api, "libvirt_uri": tried.libvirt_uri}
+    nodes = {node: inventory.nodes[node].model_copy(update=changes)}
+    guests = inventory.guests_of(node) if is_own else {}
+    inventory = inventory.model_copy(update={"nodes": nodes, "guests": guests})
     return OVER_SSH[hypervisor_of(inventory, node).api].read_undeclared_guests(
         wires.runner, inventory, node
     )

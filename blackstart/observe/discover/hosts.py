@@ -17,6 +17,7 @@ from blackstart.model.hosts.service_units import (
 )
 from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts, Kind
 from blackstart.model.hypervisors.guest_tools import HYPERVISORS, HypervisorKind
+from blackstart.model.hypervisors.libvirt_guests import TRUENAS_URI
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.site.inventory import HostService, SshAccess
 from blackstart.model.values.ip_addresses import family
@@ -249,12 +250,14 @@ class HostInventoryEntries:
             rows = ssh_hypervisors(host.seen)
             if is_nas(host):
                 body["role"] = "nas"
-            elif rows:
+            elif not rows and host.seen.kinds.known and not host.runs_any_of("proxmox"):
+                body["role"] = "host"
+            if rows:
                 body["api"] = rows[0].api
+                if rows[0].api == "libvirt" and host.runs_any_of("truenas-libvirt"):
+                    body["libvirt_uri"] = TRUENAS_URI
                 for row in rows[1:]:
                     yield f"  # decide: {item.name} also runs {row.title}; `api:` takes only one."
-            elif host.seen.kinds.known and not host.runs_any_of("proxmox"):
-                body["role"] = "host"
             body |= host.machine_id_entry | _ssh_override(host, self.hosts) | host.runs_entry
             yield dump_yaml({item.name: body}, 2)
         for why in self.left_out:

@@ -218,9 +218,10 @@ class IcmpEchoSocket:
         if version not in self._sockets:
             opened = _open_icmp_socket(version)
             opened.blocking = False
-            _enlarge_buffers(opened.sock)
-            headed = opened.is_privileged and version == 4
-            if headed:
+            headed = _is_unfiltered(opened) and version == 4
+            if sys.platform == "linux":
+                _enlarge_buffers(opened.sock)
+            if headed and sys.platform == "linux":
                 wanted = sum(1 << kind for kind in (REPLIES[4], *FAILURES[4]))
                 mask = (~wanted & 0xFFFFFFFF).to_bytes(4, sys.byteorder)
                 opened.sock.setsockopt(_SOL_RAW, _ICMP_FILTER, mask)
@@ -230,11 +231,11 @@ class IcmpEchoSocket:
         return self._sockets[version]
 
     def _read_replies(self, line: _OpenIcmpSocket) -> None:
-        raw, ident = line.opened.is_privileged, line.echo.ident
+        raw, ident = _is_unfiltered(line.opened), line.echo.ident
         try:
             for _ in range(AT_ONCE):
                 heard = line.echo.decode_packet(line.sock.recv(1024))
-                # The kernel assigns a ping socket its own identifier, and filters by it.
+                # Linux assigns a ping socket its own identifier, and filters by it.
                 if heard is None or (raw and heard.ident != ident):
                     continue
                 self._deliver_result(heard.sequence, _interpret_message(line.echo.version, heard))
@@ -255,6 +256,11 @@ class IcmpEchoSocket:
         for line in lines.values():
             asyncio.get_running_loop().remove_reader(line.sock)
             line.opened.close()
+
+
+def _is_unfiltered(opened: ICMPv4Socket | ICMPv6Socket) -> bool:
+    """Return whether a socket gets packets as a raw one does, as every ICMP socket on macOS."""
+    return opened.is_privileged or sys.platform != "linux"
 
 
 def _enlarge_buffers(sock: socket.socket) -> None:

@@ -19,6 +19,7 @@ from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import Say
 from blackstart.runtime.directories import SITE_VARIABLE
 from blackstart.runtime.location import caller_environment, caller_prefix, give_to_caller
+from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.redaction import mask_and_shorten
 
 # Debian package -> a file or command that it brings.
@@ -138,6 +139,7 @@ def require_root() -> None:
     The caller's environment is passed in a file that only the caller can read, never on the command
     line. Raises ``RackPrerequisiteError`` if sudo is not installed.
     """
+    require_linux("the rack")
     if os.geteuid() == 0:
         adopt_caller_environment()
         return

@@ -40,7 +40,7 @@ from blackstart.model.faults.table import faults
 from blackstart.model.faults.undo import StartGuestStep, StartUnitStep
 from blackstart.model.hosts.mount_probe import mount_probe_command
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
-from blackstart.model.hypervisors.guest_tools import TOOLS, GuestId, Tool
+from blackstart.model.hypervisors.guest_tools import GuestId, Tool, find_tool
 from blackstart.model.site.inventory import Inventory
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
@@ -117,7 +117,7 @@ def _guest_commands(tool: Tool, guest: GuestId, mac: str | None) -> Mapping[str,
     stop = StopGuestStep(vmid=guest, tool=tool, mac=mac)
     start = StartGuestStep(vmid=guest, tool=tool, mac=mac)
     return {
-        TOOLS[tool].status.format(id=guest): "guest-status",
+        find_tool(tool).status.format(id=guest): "guest-status",
         stop.possible(): "stop-guest possible",
         stop.command(): "stop-guest command",
         start.under_way(): "start-guest under_way",

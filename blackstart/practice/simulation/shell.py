@@ -43,8 +43,11 @@ from blackstart.model.hosts.service_units import (
     LIBVIRT_UNITS,
     MAAS_UNITS,
 )
-from blackstart.model.hypervisors.guest_ids import find_declared_guest, guest_id_and_tool
-from blackstart.model.hypervisors.guest_tools import ROWS
+from blackstart.model.hypervisors.guest_ids import (
+    find_declared_guest,
+    guest_id_and_tool,
+    hypervisor_of,
+)
 from blackstart.observe.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
 from blackstart.practice.simulation import compose
 from blackstart.practice.simulation.command_patterns import (
@@ -103,7 +106,6 @@ ASKED = {
     RENEW: "_renew_lease",
     LIST_SNAP_DAEMONS: "_print_snap_daemons",
     print_marker_command(MARK): "_succeed_silently",
-    **{row.running: "_print_running_guests" for row in ROWS},
 }
 """Maps each fixed command to the name of the method that handles it."""
 
@@ -157,8 +159,12 @@ class SimulatedShell:
 
     def _run_fixed_command(self, host: str, line: str) -> CommandResult | None:
         """Execute a command with fixed or nearly fixed text, or return ``None`` for others."""
-        if line in ASKED:
-            answer: CommandResult = getattr(self, ASKED[line])(host)
+        handlers = {
+            **ASKED,
+            hypervisor_of(self.world.inventory, host).running: "_print_running_guests",
+        }
+        if line in handlers:
+            answer: CommandResult = getattr(self, handlers[line])(host)
             return answer
         if line == FIND_OBSTACLE:
             return CommandResult(0, "none\n", "")

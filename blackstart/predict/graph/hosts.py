@@ -202,11 +202,12 @@ def add_hosts(builder: BootGraphBuilder) -> None:
         )
         builder.add_part(host)
         builder.add_dependency(host.id, power, "needs power", f"inventory: nodes.{name}")
-        if node.role != "nas":
+        is_hypervisor = node.role == "hypervisor" or node.api is not None
+        if is_hypervisor or node.role != "nas":
             boot = BootComponent(
                 id=part_id(BootGraphPartKind.BOOT, name),
                 kind=BootGraphPartKind.BOOT,
-                label="starts guests" if node.role == "hypervisor" else "has booted",
+                label="starts guests" if is_hypervisor else "has booted",
                 host=name,
             )
             builder.add_part(boot)

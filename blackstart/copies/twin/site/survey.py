@@ -22,7 +22,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import Unproven
 from blackstart.linux.mounts import option_values, parse_mountinfo
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
-from blackstart.model.hypervisors.guest_tools import TOOLS
+from blackstart.model.hypervisors.guest_tools import find_tool
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.guests.model import VIRTUAL_MACHINE
@@ -62,7 +62,7 @@ class TwinSourceMachine:
     def runs_vms(self) -> bool:
         """Whether its twin needs KVM, too. An emulated twin has AMD's SVM for that."""
         guests = self.state.guests.value or ()
-        is_listed = any(TOOLS[it.tool].kind != "lxc" for it in self.guests.values())
+        is_listed = any(find_tool(it.tool).kind != "lxc" for it in self.guests.values())
         return self.has_kvm and (is_listed or any(it.startswith(VIRTUAL_MACHINE) for it in guests))
 
 
@@ -96,7 +96,7 @@ def survey_site(
         assert original.host is not None
         if original.has_kvm and original.host.architecture == ARM:
             guests = original.guests.items()
-            containers = {name: it for name, it in guests if TOOLS[it.tool].kind == "lxc"}
+            containers = {name: it for name, it in guests if find_tool(it.tool).kind == "lxc"}
             missing |= {name: NO_NESTED_KVM for name, _ in guests if name not in containers}
             originals[node] = replace(original, guests=containers)
     readers = {}

@@ -11,6 +11,7 @@ from blackstart.drivers.sections import ScriptSectionOutput, builtin_section, ru
 from blackstart.errors import Rejected
 from blackstart.linux.resolvers import BEHIND_RESOLVED, RESOLV_CONF
 from blackstart.model.hosts.survey import HostDiscoveryFacts, Kind, RunningDaemons, TcpListener
+from blackstart.model.hypervisors.libvirt_guests import TRUENAS_SOCKET
 from blackstart.model.values.ip_addresses import parse_proc_net_address
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.boot import SECTIONS as OF_BOOTS
@@ -30,6 +31,7 @@ MOST_LISTENERS = 500
 # Files whose presence identifies the kind of host.
 _SIGNS: dict[Kind, tuple[str, ...]] = {
     **{api: driver.signs for api, driver in DRIVERS.items()},
+    "truenas-libvirt": (TRUENAS_SOCKET,),
     "k3s-server": ("/var/lib/rancher/k3s/server",),
     "k3s-agent": ("/var/lib/rancher/k3s/agent",),
     # Synology, QNAP, openmediavault, Unraid, TrueNAS

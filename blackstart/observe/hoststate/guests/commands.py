@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 
+from blackstart.model.hypervisors.libvirt_guests import connection_for
 from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.guests.model import GuestState
@@ -11,7 +12,8 @@ from blackstart.observe.hoststate.guests.model import GuestState
 
 def for_guest(guest: GuestState) -> GuestCommands:
     """Return the builder of commands for a guest whose manager is known."""
-    return GuestCommands(guest.manager, guest.id, guest.is_vm)
+    virsh = guest.libvirt_uri and connection_for(guest.libvirt_uri).by_hand
+    return GuestCommands(guest.manager, guest.id, guest.is_vm, virsh)
 
 
 def start(guest: GuestState) -> Fix:

@@ -62,6 +62,7 @@ class GuestState(Record):
 
     Attributes:
         declared_as: Its name in the inventory.
+        libvirt_uri: Its connection, if that uses a socket other than the default one.
         detail: The reason for a pause, or the lock of a stopped guest.
         node: The node that has it, if that is another one.
         is_followed: Whether this record was read on that other node; ``follow_error`` is the
@@ -84,6 +85,7 @@ class GuestState(Record):
     name: str = ""
     declared_as: str = ""
     uuid: str = ""
+    libvirt_uri: str = ""
     status: Literal["running", "paused", "asleep", "stopped", "absent", "unknown"]
     detail: str = ""
     node: str = ""

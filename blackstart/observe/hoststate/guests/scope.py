@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from blackstart.model.hypervisors.guest_ids import find_declared_guest
+from blackstart.model.hypervisors.guest_ids import find_declared_guest, libvirt_connection_of
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.census import is_undeclared
 from blackstart.model.site.inventory import Inventory
@@ -22,6 +22,12 @@ class GuestInspectionScope:
     node: str
     enters_declared: bool = False
 
+    @property
+    def libvirt_uri(self) -> str:
+        """The node's connection to libvirt, if that uses a socket other than the default one."""
+        connection = libvirt_connection_of(self.inventory, self.node)
+        return connection.uri if connection.socket else ""
+
     def annotate(self, guest: GuestState) -> GuestState:
         """Add a guest's declared name, who else reads it, and why it is not entered."""
         inventory, name = self.inventory, self._declared_name(guest)
@@ -37,6 +43,8 @@ class GuestInspectionScope:
             "has_reader": has_login or (bool(name) and not self.enters_declared),
             "not_entered": self._obstacle(guest),
         }
+        if guest.manager == "libvirt" and guest.is_vm:
+            update["libvirt_uri"] = self.libvirt_uri
         if not inventory.compare.enter_guests and not guest.is_vm:
             update["activity"] = guest.activity.model_copy(update={"ports": None})
         return guest.model_copy(update=update)

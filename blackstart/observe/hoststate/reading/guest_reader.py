@@ -43,7 +43,9 @@ def guest_runner(runner: CommandRunner, node: str, guest: GuestState) -> GuestCo
     kind: str = guest.manager
     if guest.manager == "proxmox":
         kind = "qemu" if guest.is_vm else "attach"
-    return GuestCommandRunner(runner, guest.node or node, guest.id, kind, MAX_READ_S)
+    return GuestCommandRunner(
+        runner, guest.node or node, guest.id, kind, MAX_READ_S, guest.libvirt_uri
+    )
 
 
 def identify(runner: CommandRunner, guest: str) -> bool:
@@ -125,6 +127,8 @@ class HypervisorReader:
 
     def _probe(self, node: str, **request: Any) -> dict[str, Any] | StateReadError:
         agent = self._agents.setdefault(node, agent_runner.RemoteAgentRunner(PROBE))
+        if uri := self.scope.libvirt_uri:
+            request["libvirt_uri"] = uri
         return agent.run(
             self.runner, node, {"timeout_s": QUERY_S * timeout_factor(node), **request}
         )

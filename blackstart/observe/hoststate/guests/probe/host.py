@@ -32,6 +32,7 @@ class HypervisorProbeContext:
         self.expected: Mapping[str, Report] = request.get("expected", {})
         self.only_expected: bool = request.get("only_expected", False)
         self.addresses: Mapping[str, str] = request.get("addresses", {})
+        self.virsh = ("virsh", "--connect", request.get("libvirt_uri", "qemu:///system"))
         self.may_send: bool = request.get("requests", False)
         self.uptime_s: int = self.process(1).get("age_s", 0)
         self.booted_at = time.time() - self.uptime_s - 1

@@ -15,7 +15,6 @@ from blackstart.observe.hoststate.guests.probe.network import container_activity
 
 SHORTEST_RUN_S = 300
 """A guest that shuts down sooner after its start may have done so by itself."""
-_VIRSH = ("virsh", "--connect", "qemu:///system")
 _DAEMONS = ("libvirtd", "virtqemud")
 _LOG_ENTRY = re.compile(
     r"^([\d-]{10} [\d:]{8})(\.\d+)\+0000: (?:starting up|shutting down, reason=(\w+))", re.MULTILINE
@@ -36,7 +35,9 @@ def libvirt_guests(host: HypervisorProbeContext) -> Iterator[Callable[[], Report
 def _read_disk_counters(host: HypervisorProbeContext) -> dict[str, Report]:
     if not host.is_active(*_DAEMONS):
         return {}
-    text = host.output(*_VIRSH, "--readonly", "domstats", "--block", "--nowait", "--list-active")
+    text = host.output(
+        *host.virsh, "--readonly", "domstats", "--block", "--nowait", "--list-active"
+    )
     return {
         name: {
             field: sum(map(int, counts))
@@ -132,5 +133,5 @@ def libvirt_screen(host: HypervisorProbeContext, name: str) -> bytes:
     with os.fdopen(os.memfd_create("screen"), "rb") as memory:
         if host.is_active(*_DAEMONS):
             path = f"/proc/{os.getpid()}/fd/{memory.fileno()}"
-            host.output(*_VIRSH, "screenshot", f"--domain={name}", f"--file={path}")
+            host.output(*host.virsh, "screenshot", f"--domain={name}", f"--file={path}")
         return memory.read()

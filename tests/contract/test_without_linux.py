@@ -1,0 +1,61 @@
+"""blackstart on a computer without Linux's constants and ``/proc``, as on a Mac."""
+
+import os
+import shlex
+import subprocess
+import sys
+
+import pytest
+
+from tests.contract.test_verify_hosts import named, web
+from tests.support.paths import ROOT
+
+__all__ = ["web"]  # fixtures
+
+pytestmark = [pytest.mark.integration, pytest.mark.smoke]
+
+EXAMPLE = f"--inventory {ROOT}/inventory/example-proxmox-pihole.yaml"
+ADVICE = "run blackstart on the server itself, or in a Linux virtual machine"
+
+
+def run(directory, arguments):
+    path = f"{ROOT}/tests/support/without_linux{os.pathsep}{ROOT}"
+    result = subprocess.run(
+        [sys.executable, "-m", "blackstart", *shlex.split(arguments)],
+        cwd=directory,
+        env=os.environ | {"PYTHONPATH": path, "NO_COLOR": "1", "COLUMNS": "200"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=300,
+        check=False,
+    )
+    assert "Traceback" not in result.stdout
+    return result.returncode, result.stdout
+
+
+def test_verify_judges_a_host(tmp_path, web):
+    code, output = run(tmp_path, f"verify {named(web)}")
+    assert (code, output.partition(":")[0]) == (0, "GO        reboot of web1"), output
+
+
+def test_discover_writes_an_inventory(tmp_path, web):
+    code, output = run(tmp_path, f"discover --host {named(web)} -o home.yaml")
+    assert code == 0, output
+    assert "web1:" in (tmp_path / "home.yaml").read_text()
+
+
+def test_simulated_drill_passes(tmp_path):
+    code, output = run(tmp_path, f"drill --simulated {EXAMPLE} -k test_node_reboot[pve]")
+    assert code == 0, output
+
+
+@pytest.mark.parametrize(
+    "arguments", [f"drill {EXAMPLE} --arm home", f"verify {EXAMPLE} --twin", "verify localhost"]
+)
+def test_what_needs_linux_is_refused_in_one_sentence(tmp_path, arguments):
+    code, output = run(tmp_path, arguments)
+    assert code == 3, output
+    assert output.count("needs Linux") == 1
+    assert output.rstrip().endswith(ADVICE)
