@@ -7,15 +7,23 @@ import sys
 
 import pytest
 
-from tests.contract.test_verify_hosts import named, web
 from tests.support.paths import ROOT
-
-__all__ = ["web"]  # fixtures
+from tests.support.sites.loopback_site import LOCAL, host
+from tests.support.sites.plain_hosts import plain
 
 pytestmark = [pytest.mark.integration, pytest.mark.smoke]
 
 EXAMPLE = f"--inventory {ROOT}/inventory/example-proxmox-pihole.yaml"
 ADVICE = "run blackstart on the server itself, or in a Linux virtual machine"
+
+
+@pytest.fixture
+def web(tmp_path):
+    """Yield the arguments that name a host on loopback."""
+    with host(tmp_path / "web1", 1, LOCAL) as machine:
+        plain(machine, "web1")
+        login = f"{machine.access['user']}@{LOCAL}:{machine.port}"
+        yield f"{login} --ssh-key {machine.key} --known-hosts {machine.known_hosts}"
 
 
 def run(directory, arguments):
@@ -36,12 +44,12 @@ def run(directory, arguments):
 
 
 def test_verify_judges_a_host(tmp_path, web):
-    code, output = run(tmp_path, f"verify {named(web)}")
+    code, output = run(tmp_path, f"verify {web}")
     assert (code, output.partition(":")[0]) == (0, "GO        reboot of web1"), output
 
 
 def test_discover_writes_an_inventory(tmp_path, web):
-    code, output = run(tmp_path, f"discover --host {named(web)} -o home.yaml")
+    code, output = run(tmp_path, f"discover --host {web} -o home.yaml")
     assert code == 0, output
     assert "web1:" in (tmp_path / "home.yaml").read_text()
 

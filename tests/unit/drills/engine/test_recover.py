@@ -18,6 +18,7 @@ from blackstart.drills.safety import lost_journals
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.errors import JournalError, Refusal, TimedOut
+from blackstart.model.hypervisors.guest_access import consenting_containers
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
@@ -161,6 +162,8 @@ def test_scan_for_leftover_timers_queries_hosts_in_parallel_and_keeps_inventory_
     inventory = harness.site.inventory
     names = (*inventory.nodes, *inventory.guests)
     hosts = [name for name in names if inventory.ssh_of(name) is not None]
+    assert consenting_containers(inventory)
+    hosts += consenting_containers(inventory)
     together = threading.Barrier(len(hosts), timeout=20)
 
     class Looking:

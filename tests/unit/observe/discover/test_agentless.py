@@ -70,6 +70,7 @@ def test_discover_proposes_a_dns_section_for_a_resolver_in_an_agentless_vm(monke
     hosts = node_with_vm(arp_table=f"{ADDRESS} {MAC}", resolver=ADDRESS)
     written = discover(monkeypatch, hosts).stdout
     assert parse(written, "written").dns is None
+    assert parse(written, "written").guests["web"].runs == ("dns",)
     proposal = re.search(r"^# dns:\n(#  .*\n)+", written, re.M)[0]
     dns = parse(written + re.sub(r"(?m)^# ", "", proposal), "edited").dns
     assert (dns.servers["web"].host, [*dns.names]) == ("web", ["pve1.lab.test"])
