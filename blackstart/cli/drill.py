@@ -18,6 +18,7 @@ from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.drills.safety.journal import FILE_NAME, first_entries
+from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.table import kind_of
@@ -34,7 +35,6 @@ from blackstart.runtime.invocation import (
     pytest_command,
 )
 from blackstart.runtime.location import HERE, give_to_caller
-from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.shipped import (
     PACKAGE,
     resolve_test_argument,

@@ -24,6 +24,7 @@ from blackstart.cli.site import DefaultSitePolicy, adopt_as_default, is_given, r
 from blackstart.cli.verify_hosts import read_named
 from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
+from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.outages.operation import (
@@ -42,7 +43,6 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.reports import verify as result
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.invocation import blackstart_command, program_command
-from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.output import console, new_file, write_new

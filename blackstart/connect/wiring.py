@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Literal
@@ -180,6 +180,8 @@ def connect(  # noqa: PLR0913
             facts = UndeclaredFactsSource(facts, inventory, runner, census)
         look = cluster.facts if cluster else None
         views, is_brief = ClusterReportReader(whole, runner), purpose == "drills"
+        # Decided once, so that a fault cannot change how a host is probed.
+        find_unpingable = cache(partial(_find_unpingable_hosts, inventory))
         site_runner = with_container_guests(inventory, runner)
         yield SiteDrivers(
             inventory=inventory,
@@ -197,6 +199,7 @@ def connect(  # noqa: PLR0913
                 references,
                 tunnels,
                 maas,
+                find_unpingable,
             ),
             pings=partial(_create_ping_session, inventory, runner),
             start_reboot_command=RebootCommandStarter(inventory, references.text),
@@ -493,18 +496,32 @@ def _create_redfish_driver(
     return RedfishPowerDriver(controllers)
 
 
+def _find_unpingable_hosts(inventory: Inventory) -> Collection[str]:
+    from blackstart.observe.probes.plan import find_unpingable_hosts
+
+    return find_unpingable_hosts(inventory)
+
+
 def _create_probe_session(
     wires: DriverDependencies,
     references: _SecretReferenceResolver,
     tunnels: Mapping[str, Tunnel],
     maas: MaasDriver | None,
+    find_unpingable: Callable[[], Collection[str]],
 ) -> ProbeRunnerProtocol:
     from blackstart.observe.probes.plan import probes_for
     from blackstart.observe.probes.runner import ProbeRunner
 
     controllers = maas.controllers if maas is not None else None
     inventory = wires.inventory
-    probes = probes_for(inventory, references.public_file_path, wires.runner, tunnels, controllers)
+    probes = probes_for(
+        inventory,
+        references.public_file_path,
+        wires.runner,
+        tunnels,
+        controllers,
+        unpingable=find_unpingable(),
+    )
     return ProbeRunner(probes, wires.clock, inventory.probing.rate_hz)
 
 

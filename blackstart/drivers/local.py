@@ -13,11 +13,11 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drivers.base import CommandResult, CommandRunner
+from blackstart.drivers.operating_system import require_linux
 from blackstart.drivers.sudo import PASSWORDS, RootAccessMode, SudoSession
 from blackstart.drivers.timeouts import TIMEOUT_EXITS, with_remote_timeout
 from blackstart.errors import TimedOut
 from blackstart.pace import timeout_factor
-from blackstart.runtime.operating_system import require_linux
 
 GRACE_S = 4.0
 """Extra time for timeout(1) to end the command itself, with KILL if necessary."""

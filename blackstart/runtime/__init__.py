@@ -5,5 +5,5 @@
 ``processes`` starts a child, by a fork where that is safe.
 ``redaction`` removes secrets from the output, ``secret_forms`` recognises them, and ``echoes``
 removes the settings that a program quotes.
-``permissions`` keeps reports private to their owner, and ``operating_system`` requires Linux.
+``permissions`` keeps reports private to their owner.
 """

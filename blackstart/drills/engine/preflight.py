@@ -42,6 +42,7 @@ from blackstart.drills.safety.options import DrillOptions, ProgressMessage, Prog
 from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
+from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength
 from blackstart.model.faults.deadman import DeadManTimer
@@ -57,7 +58,6 @@ from blackstart.observe.collect.maas_names import with_maas_names
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import SLOWNESS, paced
 from blackstart.runtime.invocation import inventory_file
-from blackstart.runtime.operating_system import require_linux
 
 
 def with_present_placement(site: SiteDrivers) -> SiteDrivers:

@@ -11,7 +11,7 @@ import asyncio
 import secrets
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from itertools import count
 from struct import Struct, error, iter_unpack
@@ -24,6 +24,7 @@ from icmplib import (
     ICMPv4Socket,
     ICMPv6Socket,
     SocketPermissionError,
+    multiping,
 )
 
 from blackstart.errors import ProbeBroken
@@ -301,6 +302,21 @@ def may_ping() -> bool:
     except ProbeBroken:
         return False
     return True
+
+
+def find_silent(addresses: Iterable[str], timeout_s: float) -> frozenset[str]:
+    """Return the addresses that answer neither of two pings; none if pings cannot be sent."""
+    silent = list(addresses)
+    try:
+        with _open_icmp_socket(4) as opened:
+            is_raw = opened.is_privileged
+        for _ in range(2 if silent else 0):
+            hosts = multiping(silent, count=1, timeout=timeout_s, privileged=is_raw)
+            if not (silent := [host.address for host in hosts if not host.is_alive]):
+                break
+    except (ProbeBroken, ICMPLibError):
+        return frozenset()
+    return frozenset(silent)
 
 
 def _open_icmp_socket(version: int) -> ICMPv4Socket | ICMPv6Socket:

@@ -6,7 +6,7 @@ import math
 import shutil
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 from types import MappingProxyType
@@ -18,7 +18,13 @@ from blackstart.drivers.local import LocalCommandRunner, without_sudo
 from blackstart.drivers.maas.units import with_unit_states
 from blackstart.model.network.maas_facts import MaasRackController
 from blackstart.model.network.maas_health import without_probed_services
-from blackstart.model.outages.subjects import MAAS_API, mounts_to_probe, subject
+from blackstart.model.outages.subjects import (
+    MAAS_API,
+    behind_jump_hosts,
+    hosts_with_login,
+    mounts_to_probe,
+    subject,
+)
 from blackstart.model.site.inventory import Inventory, SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
@@ -37,12 +43,14 @@ ResolvePath = Callable[[str], Path]
 """A callable that resolves an inventory reference (``file:``, ``rack:``) to a path."""
 
 
-def probes_for(
+def probes_for(  # noqa: PLR0913
     inventory: Inventory,
     resolve_path: ResolvePath,
     runner: CommandRunner,
     tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
     maas_controllers: Callable[[], Iterable[MaasRackController]] | None = None,
+    *,
+    unpingable: Collection[str] = (),
 ) -> list[Probe]:
     """Build the probes for all declared nodes, guests, servers, services and mounts.
 
@@ -51,7 +59,7 @@ def probes_for(
     ssh port and for an unreadable CA.
     """
     return [
-        *host_probes(inventory, runner, tunnels),
+        *host_probes(inventory, runner, tunnels, unpingable),
         *_dns_probes(inventory, tunnels),
         *_dhcp_probes(inventory),
         *([_maas_probe(inventory, runner, maas_controllers)] if maas_controllers else []),
@@ -60,8 +68,23 @@ def probes_for(
     ]
 
 
+def find_unpingable_hosts(inventory: Inventory) -> frozenset[str]:
+    """Return the hosts with a login that answer no ping, as with Proxmox VE's default firewall."""
+    machines, jumped = inventory.nodes | inventory.guests, behind_jump_hosts(inventory)
+    addresses = {
+        host: str(address)
+        for host in hosts_with_login(inventory)
+        if not ((address := machines[host].address).is_loopback or str(address) in jumped)
+    }
+    silent = icmp.find_silent(addresses.values(), inventory.probing.timeout)
+    return frozenset(host for host, address in addresses.items() if address in silent)
+
+
 def host_probes(
-    inventory: Inventory, runner: CommandRunner, tunnels: Mapping[str, Tunnel]
+    inventory: Inventory,
+    runner: CommandRunner,
+    tunnels: Mapping[str, Tunnel],
+    unpingable: Collection[str] = (),
 ) -> Iterator[Probe]:
     """Yield the probe of each node and running guest: a ping if that works, or else a login."""
     sockets, may_ping = IcmpEchoSocket(), icmp.may_ping()
@@ -76,6 +99,7 @@ def host_probes(
         has_login = inventory.ssh_of(name) is not None
         # Behind a forwarded local port, a ping would be answered by this computer.
         is_direct = str(address) not in tunnels and not (address.is_loopback and has_login)
+        is_direct = is_direct and name not in unpingable
         ping = partial(jump.ping_from, address=str(address), timeout_s=timeout_s)
         requests: list[Callable[[], ProbeResult]] = []
         if is_direct and shutil.which("ping"):  # it has the privilege that this process may lack

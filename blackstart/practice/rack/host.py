@@ -14,12 +14,12 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from blackstart.drivers.operating_system import require_linux
 from blackstart.practice.rack.command import SYSTEM_PATH, stream
 from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import Say
 from blackstart.runtime.directories import SITE_VARIABLE
 from blackstart.runtime.location import caller_environment, caller_prefix, give_to_caller
-from blackstart.runtime.operating_system import require_linux
 from blackstart.runtime.redaction import mask_and_shorten
 
 # Debian package -> a file or command that it brings.
