@@ -225,8 +225,8 @@ class DeadManTimerControl(Protocol):
     def fire(self, deadman: DeadManTimer) -> None:
         """Make a dead-man timer undo its fault now. Raises ``DriverError``."""
 
-    def storage_problems(self, host: str) -> tuple[str, ...]:
-        """Describe why a host could not store a dead-man timer. Raises ``DriverError``."""
+    def storage_problems(self, host: str, actions: Sequence[UndoStep]) -> tuple[str, ...]:
+        """Describe why a host could not store a timer for these actions. Raises ``DriverError``."""
 
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
         """Remove a dead-man timer and return any leftovers. Raises ``DriverError``."""

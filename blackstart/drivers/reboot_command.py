@@ -1,4 +1,4 @@
-"""Starts the owner's command that reboots a node without a login, on this machine."""
+"""Starts the owner's command that reboots a node, on this machine."""
 
 from __future__ import annotations
 

@@ -25,6 +25,7 @@ class RestoreAddressStep(UndoStep):
     does nothing after a reboot, where it would race with the DHCP client.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["restore-address"] = "restore-address"
     device: Device
     address: AddressWithPrefix

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import Self
+from typing import ClassVar, Self
 
 from blackstart.drills.faults.base import (
     REBOOT_COMMAND,
@@ -23,7 +23,7 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
-from blackstart.drills.faults.reboot_watcher import STEADY_S, RebootWatcher, read_kubernetes_boot_id
+from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_kubernetes_boot_id
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import CommandResult, RunningProgram, SiteDrivers
 from blackstart.drivers.switches.base import hash_declaration
@@ -32,6 +32,7 @@ from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import Refusal
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.outages.subjects import subjects_at
+from blackstart.model.site.reboot_command import RebootCommand
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask
 
@@ -49,9 +50,18 @@ class WrongTargetResult(FaultConfirmation):
     """A negative ``FaultConfirmation``: another machine went down instead of the target."""
 
 
+def with_reboot_command(plan: FaultPlan, command: RebootCommand) -> FaultPlan:
+    """Return the plan with the hash of the owner's command, and a notice that shows it."""
+    plan = plan.with_parameters({REBOOT_COMMAND: hash_declaration(command)})
+    return plan.with_notice(f"runs on this computer: {mask(command.run)}")
+
+
 @dataclass
 class ApplianceRebootFault:
     """A ``reboot`` or ``power-cut`` of the node ``target``, which has ``ssh: none``."""
+
+    watcher_class: ClassVar[type[RebootWatcher]] = RebootWatcher
+    up_evidence: ClassVar[str] = "responds to pings"
 
     target: str
     name: str
@@ -68,6 +78,10 @@ class ApplianceRebootFault:
     def _cuts_power(self) -> bool:
         return self.name == "power-cut"
 
+    @property
+    def _rescue(self) -> str:
+        return f"# if {self.target} does not come back, check its console, or switch it off and on"
+
     def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power, if a switch cuts it."""
         has_switch = site.inventory.nodes[self.target].power_switch is not None
@@ -83,7 +97,6 @@ class ApplianceRebootFault:
         node = site.inventory.nodes[target]
         boot_id = read_kubernetes_boot_id(site, target)
         evidence = "the boot ID of its Kubernetes Node" if boot_id else "an outage of its pings"
-        rescue = f"# if {target} does not come back, check its console, or switch it off and on"
         plan = FaultPlan(
             fault=self.name,
             target=target,
@@ -93,7 +106,7 @@ class ApplianceRebootFault:
                 *site.inventory.guests_of(target),
                 *subjects_at(site.inventory, target),
             ),
-            manual_undo_commands=(rescue,),
+            manual_undo_commands=(self._rescue,),
             needs_out_of_band=self._cuts_power,
             nodes_down=(target,),
             # ``RebootFault`` reverts this plan if the node has got a login since.
@@ -105,11 +118,10 @@ class ApplianceRebootFault:
             if node.reboot_command is None:
                 remedy = f"add `reboot_command: {{run: COMMAND}}` below nodes.{target}"
                 raise Refusal([f"reboot: {target} has `ssh: none`; {remedy}"])
-            plan = plan.with_parameters({REBOOT_COMMAND: hash_declaration(node.reboot_command)})
-            plan = plan.with_notice(f"runs on this computer: {mask(node.reboot_command.run)}")
+            plan = with_reboot_command(plan, node.reboot_command)
         elif node.power_switch is not None:
             plan = replace(
-                plan, manual_undo_commands=(node.power_switch.on_by_hand(target), rescue)
+                plan, manual_undo_commands=(node.power_switch.on_by_hand(target), self._rescue)
             )
             plan = add_switches(site, plan, {target: self.off_s}, {target: boot_id})
         return plan.with_notice(f"{target} has no login, so {evidence} must confirm the reboot")
@@ -131,7 +143,7 @@ class ApplianceRebootFault:
     def _watch(self, site: SiteDrivers, plan: FaultPlan) -> RebootWatcher:
         if self._watcher is None:
             boot_id = plan.state_before["boot_id"]
-            self._watcher = RebootWatcher(
+            self._watcher = self.watcher_class(
                 site,
                 self.target,
                 boot_id,
@@ -253,11 +265,11 @@ class ApplianceRebootFault:
             watcher.read_boot()
             is_over = watcher.has_rebooted or watcher.had_outage
             is_pending = not is_over and site.clock.monotonic() < pending_until
-            return (watcher.responding_s >= STEADY_S and not is_pending) or None
+            return (watcher.is_up and not is_pending) or None
 
         timeout_s = pending_s + budget_s
         if wait_for(site.clock, is_up, bound_s=timeout_s):
-            return FaultConfirmation(True, f"{self.target} responds to pings")
+            return FaultConfirmation(True, f"{self.target} {self.up_evidence}")
         return FinalFaultConfirmation(
             False,
             f"{self.target} still does not respond after {timeout_s:.0f} s; check its console, or "

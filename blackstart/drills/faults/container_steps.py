@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.drills.faults.service_reference import ServiceReference
-from blackstart.linux.systemd import quote_units
+from blackstart.linux.systemd import RUN_WITH_PATH, quote_units
 from blackstart.model.faults.deadman import RUN
 from blackstart.model.faults.service_target import Namespace
 from blackstart.model.faults.steps import PATIENCE_S, FaultStep, UndoStep
@@ -20,7 +20,7 @@ _LOCK = RUN
 """The directory that is locked during a stop. Until a stop has ended, the container counts as
 running, so an undo that did not wait for it would do nothing and yet be confirmed."""
 
-_DETACHED = "systemd-run --quiet --collect --wait --property=KillMode=process env -u INVOCATION_ID"
+_DETACHED = f"{RUN_WITH_PATH} --wait --property=KillMode=process env -u INVOCATION_ID"
 """Keeps Podman's processes from ending with the dead-man timer's unit, and from inheriting its OOM
 score. Without INVOCATION_ID, conmon moves to a scope of its own."""
 
@@ -28,6 +28,12 @@ score. Without INVOCATION_ID, conmon moves to a scope of its own."""
 def inspect_command(container: str, template: str, engine: str = "docker") -> str:
     """Return the command that prints a Go template for a container."""
     return f"{engine} inspect --type container --format '{template}' '{container}'"
+
+
+def _boot_ignores_stop(container: str, engine: str = "docker") -> str:
+    """Return a shell test that fails for ``unless-stopped``, which keeps a stop across boots."""
+    policy = inspect_command(container, "{{.HostConfig.RestartPolicy.Name}}", engine)
+    return f'policy=$({policy}) && [ "$policy" != unless-stopped ]'
 
 
 class StartContainerStep(UndoStep):
@@ -43,6 +49,9 @@ class StartContainerStep(UndoStep):
 
     def by_hand(self) -> str:
         return f"docker start '{self.container}'"
+
+    def reboot_suffices(self) -> str:
+        return _boot_ignores_stop(self.container)
 
     def under_way(self) -> str:
         """Return a shell test that succeeds while the fault's stop or restart is running."""
@@ -126,6 +135,12 @@ class RestoreContainerStep(UndoStep):
         if self.runner:
             return f"systemctl {verb} {quote_units(self.runner)}"
         return shlex.join([self.container.manager, verb, self.container.name])
+
+    def reboot_suffices(self) -> str:
+        """Return a test of Podman's policy. In Docker, the container stops only with another."""
+        if self.runner or self.container.manager == "docker":
+            return "true"
+        return _boot_ignores_stop(self.container.name, self.container.manager)
 
     def proof(self) -> str:
         """Return a shell test that the container runs, in the present namespaces of its parents."""

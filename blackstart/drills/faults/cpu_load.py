@@ -14,6 +14,7 @@ from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_unt
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
+from blackstart.linux.systemd import RUN_WITH_PATH
 from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import StopTransientUnitStep
 from blackstart.pace import paced
@@ -49,10 +50,7 @@ class StartBusyLoopsStep(FaultStep):
         ``$``.
         """
         loops = f"for _ in $$(seq {self.count}); do while :; do :; done & done; wait"
-        return (
-            f"systemd-run --quiet --collect --unit={UNIT} --property=RuntimeMaxSec={LONGEST_S} "
-            f"sh -c '{loops}'"
-        )
+        return f"{RUN_WITH_PATH} --unit={UNIT} --property=RuntimeMaxSec={LONGEST_S} sh -c '{loops}'"
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (StopTransientUnitStep(unit=UNIT),)

@@ -26,6 +26,7 @@ class StartDaemonStep(UndoStep):
     ``program`` is the checksum in a ``ProcessEntry``.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["start-daemon"] = "start-daemon"
     unit: Unit
     program: int

@@ -15,6 +15,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from blackstart.linux.systemd import RUN_WITH_PATH
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import StopTransientUnitStep
 
@@ -117,6 +118,7 @@ def fill_script(path: str, mib: int, *, services: bool = False) -> str:
 class UnmountMemoryFillerStep(UndoStep):
     """Undo step: unmount the filler's tmpfs, which frees its memory (umount(8))."""
 
+    is_replaced_by_reboot = True
     kind: Literal["unmount"] = "unmount"
     path: OwnPath
 
@@ -171,7 +173,7 @@ class FillMemoryStep(FaultStep):
             f"mkdir -p {self.path} && "
             f"mount -t tmpfs -o size=$(({self.mib} + {CHUNK_MIB}))M,mode=0700 "
             f"blackstart {self.path} && "
-            f"systemd-run --quiet --collect --unit={self.unit} --property=OOMScoreAdjust=-1000 "
+            f"{RUN_WITH_PATH} --unit={self.unit} --property=OOMScoreAdjust=-1000 "
             f"--property=RuntimeMaxSec={FILL_BOUND_S} sh -c {quoted}"
         )
 

@@ -21,6 +21,7 @@ class NfsReexportStep(UndoStep):
     ``exportfs -s`` prints them, which recreates the same export.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["reexport"] = "reexport"
     path: ExportPath
     client: ExportClient

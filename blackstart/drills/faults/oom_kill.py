@@ -109,6 +109,7 @@ def _with_obstacles(script: str) -> str:
 class ResetOomScoreStep(UndoStep):
     """Undo step: restore the score of a victim that survived, and of children that inherited it."""
 
+    is_replaced_by_reboot = True
     kind: Literal["reset-oom-score"] = "reset-oom-score"
     cgroup: SafeName
     score: Annotated[int, Field(ge=-1000, le=1000)]

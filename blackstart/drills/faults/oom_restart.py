@@ -45,6 +45,7 @@ class RestartKilledServicesStep(UndoStep):
     kernel does not log. ``uptime_s`` is the time of the plan.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["restart-killed"] = "restart-killed"
     boot_id: BootId
     newest: int | None

@@ -64,6 +64,7 @@ class StartKilledServicesStep(UndoStep):
     ``RestartKilledServicesStep`` covers those that the kernel's log names, however they ended.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["start-killed"] = "start-killed"
     units: Annotated[tuple[Unit, ...], Field(min_length=1)]
     containers: tuple[ContainerId, ...] = ()

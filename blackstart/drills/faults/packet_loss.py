@@ -89,6 +89,7 @@ CAN_DROP = DropRandomPacketsStep(table="blackstart_trial", interface="lo", perce
 class RemoveNetemStep(UndoStep):
     """Undo step: delete blackstart's qdisc, so that the kernel restores its default (tc(8))."""
 
+    is_replaced_by_reboot = True
     kind: Literal["remove-netem"] = "remove-netem"
     interface: Interface
 

@@ -3,11 +3,13 @@
 The proof is a new boot ID. Through a BMC, a power cut is a single command that also restores the
 power, so it does not depend on blackstart staying alive. A node that declares a power switch is cut
 through that switch instead (``switched_cut.py``).
-``appliance_reboot.py`` handles nodes without a login.
+``appliance_reboot.py`` handles nodes without a login, and ``command_reboot.py`` the others that
+have a ``reboot_command``.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self
@@ -28,17 +30,20 @@ from blackstart.drills.faults.boot_state import (
     COMMAND_TIMEOUT_S,
     LOOK,
     BootStatus,
+    NoSystemdError,
     read_boot,
     try_read_boot,
 )
+from blackstart.drills.faults.command_reboot import CommandRebootFault
 from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import CYCLE_S
-from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
+from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.table import kind_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
 
 __all__ = [
@@ -72,6 +77,14 @@ def has_booted(site: SiteDrivers, node: str) -> bool:
     return result.stdout.strip() == "active"
 
 
+def _describe_missing_command(inventory: Inventory, node: str) -> str:
+    example = json.dumps(manual_command(inventory, node, "reboot"))
+    return (
+        f"reboot: {node} does not run systemd, so it needs a command that reboots it; below "
+        f"nodes.{node}, add for example `reboot_command: {{run: {example}}}`"
+    )
+
+
 @dataclass(frozen=True, slots=True)
 class RebootFault:
     """A reboot of the node ``target``: through systemd or, with ``power_cut``, by a power cut."""
@@ -89,12 +102,16 @@ class RebootFault:
         return "power-cut" if self.power_cut else "reboot"
 
     def adapt_to_target(self, site: SiteDrivers) -> Fault:
-        """Return the variant for a node without a login, or else this fault."""
-        if kind_of(self.name).needs_login or site.inventory.ssh_of(self.target) is not None:
+        """Return the variant for a node without a login or with a command, or else this fault."""
+        node = site.inventory.nodes.get(self.target)
+        if node is None or kind_of(self.name).needs_login:
             return self
-        if self.target not in site.inventory.nodes:
+        if site.inventory.ssh_of(self.target) is None:
+            return ApplianceRebootFault(self.target, self.name, self.off_s)
+        # The command would reach the real machine instead of its twin.
+        if node.reboot_command is None or self.power_cut or site.twin:
             return self
-        return ApplianceRebootFault(self.target, self.name, self.off_s)
+        return CommandRebootFault(self.target, self.name, self.off_s)
 
     def parameter_values(self, site: SiteDrivers) -> Mapping[str, Value]:
         """Return the time without power, if a switch cuts it. A BMC chooses that time itself."""
@@ -122,7 +139,7 @@ class RebootFault:
             needs_out_of_band=self.power_cut,
             nodes_down=(self.target,),
             parameters={"boot_budget_s": node.boot_budget},
-            state_before={"boot_id": read_boot(site, self.target).boot_id},
+            state_before={"boot_id": self._read_boot_id(site)},
         )
         plan = with_address_baselines(site, plan)
         if not self.power_cut or node.power_switch is None:
@@ -132,6 +149,15 @@ class RebootFault:
             manual_undo_commands=(node.power_switch.on_by_hand(self.target), switch_on, inspect),
         )
         return add_switches(site, plan, {self.target: self.off_s})
+
+    def _read_boot_id(self, site: SiteDrivers) -> str:
+        """Return the boot ID. Raises ``Refusal`` if the node needs a ``reboot_command``."""
+        try:
+            return read_boot(site, self.target).boot_id
+        except NoSystemdError:
+            if self.power_cut or kind_of(self.name).needs_login or site.twin:
+                raise
+            raise Refusal([_describe_missing_command(site.inventory, self.target)]) from None
 
     def inject(self, site: SiteDrivers, plan: FaultPlan) -> None:
         """Send the command. The connection may break before the response arrives."""
@@ -211,7 +237,7 @@ class RebootFault:
         began = site.clock.monotonic()
 
         def check_booted() -> FaultConfirmation:
-            now = read_boot(site, self.target)
+            now = read_boot(site, self.target, needs_systemd=False)
             if now.boot_id != plan.state_before.get("boot_id"):
                 if now.has_finished_booting:
                     return FaultConfirmation(

@@ -1,4 +1,4 @@
-"""Confirms the reboot of a node without a login: by its Kubernetes boot ID, or by an outage."""
+"""Confirms a reboot: by a boot ID from the node or from Kubernetes, or else by an outage."""
 
 from __future__ import annotations
 
@@ -82,6 +82,11 @@ class RebootWatcher:
     def responding_s(self) -> float:
         """The seconds for which the node has answered every ping."""
         return self._pings.held(self._subject) or 0.0
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the node was up at the last ``read_boot``."""
+        return self.responding_s >= STEADY_S
 
     def _witnesses(self) -> dict[str, bool]:
         """Return whether each witness responded during an outage of the node."""
@@ -184,6 +189,37 @@ class RebootWatcher:
         self._pings.stop()
         if self._peers is not None:
             self._peers.close()
+
+
+class LoginRebootWatcher(RebootWatcher):
+    """Watches a node with a login. Only the boot ID that it reports itself confirms a reboot."""
+
+    _boot: BootStatus | None = None
+
+    @property
+    def had_outage(self) -> bool:
+        """Whether the last login failed."""
+        return self._boot is None
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the node had finished booting at the last ``read_boot``."""
+        return self._boot is not None and self._boot.has_finished_booting
+
+    def read_boot(self) -> BootStatus | None:
+        """Return the node's present boot, or ``None`` if the login fails."""
+        self._boot = try_read_boot(self._site, self.node, needs_systemd=False)
+        if self._boot is not None:
+            self._boot_id = self._boot.boot_id
+        return self._boot
+
+    def describe_reboot(self) -> str:
+        """Describe the change of the boot ID."""
+        return f"boot ID {self.old_boot_id} became {self._boot_id}"
+
+    def describe_missing_reboot(self) -> str:
+        """Describe the unchanged boot ID."""
+        return f"{self.node} still has boot ID {self.old_boot_id}"
 
 
 def read_boot_or_watch(

@@ -35,6 +35,7 @@ HexId = Annotated[str, Field(pattern=r"^[0-9a-f-]{1,64}$")]
 class AwaitPodContainerStep(UndoStep):
     """Wait for the kubelet, which alone can start a pod's container."""
 
+    is_replaced_by_reboot = True
     kind: Literal["await-pod-container"] = "await-pod-container"
     pod_uid: HexId
     name: ContainerName

@@ -36,6 +36,7 @@ def _drop_in(unit: str) -> str:
 class AllowUnitStartStep(UndoStep):
     """Undo step: allow a held unit to start again."""
 
+    is_replaced_by_reboot = True
     kind: Literal["release-unit"] = "release-unit"
     unit: Unit
 

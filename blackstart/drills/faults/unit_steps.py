@@ -58,6 +58,7 @@ class StartMainProcessStep(UndoStep):
     active, and fails once the unit has reached its start limit.
     """
 
+    is_replaced_by_reboot = True
     kind: Literal["start-main-process"] = "start-main-process"
     unit: Unit
 

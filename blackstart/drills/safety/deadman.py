@@ -6,7 +6,8 @@ the machine has rebooted, it runs every undo command until the undo is confirmed
 itself completely. It needs only systemd and a POSIX shell. It undoes only the drill's own change,
 and never reboots a host or restarts a running guest.
 
-Its scripts are on disk before the fault; its lease is in memory.
+Its scripts are on disk before the fault; its lease is in memory. Where systemd's directory in /etc
+is read-only, all its files are in memory, so it covers only faults that a reboot undoes.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.drivers.base import Clock, CommandRunner, DeadManTimerControl
+from blackstart.drivers.base import Clock, CommandResult, CommandRunner, DeadManTimerControl
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import (
     FIRED,
@@ -31,6 +32,18 @@ from blackstart.pace import paced, paced_seconds
 
 UNITS = "/etc/systemd/system"
 WANTS = f"{UNITS}/timers.target.wants"
+RUNTIME_UNITS = "/run/systemd/system"
+READ_ONLY = 73
+"""The exit code of a script that has found ``UNITS`` read-only (sysexits.h: ``EX_CANTCREAT``)."""
+REQUIRE_WRITABLE = """\
+case $(readlink -f {units}) in */nix/store/*) exit {code} ;; esac
+[ -w {units} ] || [ ! -e {units} ] || exit {code}
+"""
+"""The script that exits with ``READ_ONLY``. Nix's store must not change even where it could."""
+SYSTEMD_TEST = """\
+command -v systemctl >/dev/null && [ "$(systemctl is-system-running)" != offline ] ||
+  { echo "it does not run systemd"; exit 0; }
+"""
 TICK_S = 3
 """Seconds between lease checks; each costs an emulated machine over a second of CPU time."""
 ACTION_TIMEOUT_S = paced_seconds(30)
@@ -43,10 +56,6 @@ RELOAD_TIMEOUT_S = paced(60.0)
 MIN_FREE_KIB = 256
 MIN_FREE_INODES = 16
 STORAGE_TEST = """\
-command -v systemctl >/dev/null || {{ echo "it does not run systemd"; exit 0; }}
-case $(readlink -f {units}) in
-  */nix/store/*) echo "NixOS keeps {units} read-only; drill a reboot instead"; exit 0 ;;
-esac
 for path in {paths}; do
   while [ ! -d "$path" ]; do path=$(dirname "$path"); done
   usage=$(stat -f -c '%b %f %S %c %d' "$path") || exit
@@ -76,6 +85,7 @@ alive() {{
 }}
 say() {{ timeout {log} logger -t blackstart-deadman "{id}: $1"; }}
 if alive; then exit 0; fi
+read -r login_path <"{home}/path" && export PATH="$PATH:$login_path"
 mkdir -p "$run"
 [ -e "$run/fired" ] || say "lost contact with blackstart, undoing the fault"
 echo "$now" >"$run/fired"
@@ -91,7 +101,7 @@ say "undo confirmed"
 
 Nothing before the undo may terminate the shell, as arithmetic on an invalid number or a failed
 redirection of ``:`` would (POSIX, 2.8.1). ``logger`` has a timeout because it hangs if journald is
-starved.
+starved. On NixOS, the PATH of a unit has only systemd's own programs, so the login's is added.
 """
 SERVICE = """\
 [Unit]
@@ -126,39 +136,36 @@ class DeadManTimerDriver:
         here = [action for action in actions if action.on(deadman.host) == deadman.host]
         if not here:
             raise ValueError("a dead-man timer needs at least one undo action for its host")
-        timer = f"{deadman.unit}.timer"
-        lines = ["set -eu", "umask 077", f"mkdir -p {deadman.persistent_directory} {deadman.run}"]
-        lines.append(f"rm -rf {START_RECORDS}")
-        for path, content in deadman_files(deadman, here).items():
-            lines.append(_checked_write(f"printf %s {shlex.quote(content)} >{path}", path))
-        lines += [
-            f"chmod 0644 {UNITS}/{timer} {UNITS}/{deadman.unit}.service",
-            f"mkdir -p -m 0755 {WANTS}",
-            f"ln -sf ../{timer} {WANTS}/{timer}",
-            # The timer must start by itself after a power cut, so the link must be on disk too.
-            f"sync -f {deadman.persistent_directory} {UNITS}",
-            _checked_write(deadman.renewal_command(), deadman.run),
-            # systemd finds a new unit without a reload. A reload takes a busy hypervisor many
-            # seconds, and applies unit files that its owner has edited and not yet loaded.
-            f"systemctl start {timer} || {{ systemctl daemon-reload; systemctl start {timer}; }}",
-            f"systemctl is-active --quiet {timer}",
-            "echo armed",
-        ]
-        script = "\n".join([*lines, ""])
-        result = self.runner.run(deadman.host, "sh -s", timeout_s=RELOAD_TIMEOUT_S, stdin=script)
+        result = self._run(
+            deadman.host,
+            _require_writable() + _arming_script(deadman, here, is_persistent=True),
+            RELOAD_TIMEOUT_S,
+        )
+        if result.exit_code == READ_ONLY:
+            script = _require_reboot_suffices(here) + _arming_script(
+                deadman, here, is_persistent=False
+            )
+            result = self._run(deadman.host, script, RELOAD_TIMEOUT_S)
         if not result.ok or "armed" not in result.stdout:
             error = result.describe_failure()
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {error}")
 
-    def storage_problems(self, host: str) -> tuple[str, ...]:
-        """Describe why a host could not store a dead-man timer. Raises ``DriverError``."""
-        script = STORAGE_TEST.format(
-            paths=f"{RUN} {HOME} {UNITS}", units=UNITS, kib=MIN_FREE_KIB, inodes=MIN_FREE_INODES
-        )
-        result = self.runner.run(host, "sh -s", timeout_s=COMMAND_TIMEOUT_S, stdin=script)
+    def storage_problems(self, host: str, actions: Sequence[UndoStep]) -> tuple[str, ...]:
+        """Describe why a host could not store a timer for these actions. Raises ``DriverError``."""
+        script = SYSTEMD_TEST + _require_writable() + _storage_test(RUN, HOME, UNITS)
+        result = self._run(host, script, COMMAND_TIMEOUT_S)
+        if result.exit_code == READ_ONLY:
+            here = [action for action in actions if action.on(host) == host]
+            script = _require_reboot_suffices(here) + _storage_test(RUN, RUNTIME_UNITS)
+            result = self._run(host, script, RELOAD_TIMEOUT_S)
+        if result.exit_code == READ_ONLY:
+            return tuple(result.stderr.splitlines())
         if not result.ok:
             raise Rejected(f"{host}: could not read the free space: {result.describe_failure()}")
         return tuple(result.stdout.splitlines())
+
+    def _run(self, host: str, script: str, timeout_s: float) -> CommandResult:
+        return self.runner.run(host, "sh -s", timeout_s=timeout_s, stdin=script)
 
     def renew(self, deadman: DeadManTimer) -> None:
         """Renew a dead-man timer's lease.
@@ -203,7 +210,8 @@ class DeadManTimerDriver:
         """
         look = (
             f"ls -d {HOME}/{only} {HOME}/{only}.gone {RUN}/{only} {RUN}/{only}.gone "
-            f"{UNITS}/{UNIT_PREFIX}{only}.* {WANTS}/{UNIT_PREFIX}{only}.* 2>/dev/null; "
+            f"{UNITS}/{UNIT_PREFIX}{only}.* {WANTS}/{UNIT_PREFIX}{only}.* "
+            f"{RUNTIME_UNITS}/{UNIT_PREFIX}{only}.* 2>/dev/null; "
             # Only running or failed units: systemd lists the others until it reloads.
             f"systemctl list-units --plain --no-legend '{UNIT_PREFIX}{only}.*' "
             "| cut -d' ' -f1"
@@ -216,6 +224,63 @@ class DeadManTimerDriver:
         return tuple(result.stdout.split())
 
 
+def _require_writable() -> str:
+    return REQUIRE_WRITABLE.format(units=UNITS, code=READ_ONLY)
+
+
+def _require_reboot_suffices(actions: Sequence[UndoStep]) -> str:
+    """Return a script that explains and exits with ``READ_ONLY`` if an undo outlasts a reboot."""
+    script = ""
+    for action in actions:
+        problem = shlex.quote(
+            f"{UNITS} is read-only, so a reboot would remove the timer but not the fault, which "
+            f"would still need: {action.by_hand()}"
+        )
+        test = f"{{ {action.reboot_suffices()}; }} </dev/null"
+        script += f"{test} || {{ printf '%s\\n' {problem} >&2; exit {READ_ONLY}; }}\n"
+    return script
+
+
+def _storage_test(*paths: str) -> str:
+    return STORAGE_TEST.format(paths=" ".join(paths), kib=MIN_FREE_KIB, inodes=MIN_FREE_INODES)
+
+
+def _directories(deadman: DeadManTimer, *, is_persistent: bool) -> tuple[str, str]:
+    """Return the directories of a timer's scripts and of its units."""
+    return (deadman.persistent_directory, UNITS) if is_persistent else (deadman.run, RUNTIME_UNITS)
+
+
+def _arming_script(
+    deadman: DeadManTimer, actions: Sequence[UndoStep], *, is_persistent: bool
+) -> str:
+    """Return the script that installs and starts a timer, and then prints ``armed``."""
+    home, units = _directories(deadman, is_persistent=is_persistent)
+    timer = f"{deadman.unit}.timer"
+    lines = ["set -eu", "umask 077", f"mkdir -p {home} {deadman.run}", f"rm -rf {START_RECORDS}"]
+    for path, content in deadman_files(deadman, actions, is_persistent=is_persistent).items():
+        lines.append(_checked_write(f"printf %s {shlex.quote(content)} >{path}", path))
+    lines += [
+        _checked_write(f"printf '%s\\n' \"$PATH\" >{home}/path", f"{home}/path"),
+        f"chmod 0644 {units}/{timer} {units}/{deadman.unit}.service",
+    ]
+    if is_persistent:
+        lines += [
+            f"mkdir -p -m 0755 {WANTS}",
+            f"ln -sf ../{timer} {WANTS}/{timer}",
+            # The timer must start by itself after a power cut, so the link must be on disk too.
+            f"sync -f {home} {units}",
+        ]
+    lines += [
+        _checked_write(deadman.renewal_command(), deadman.run),
+        # systemd finds a new unit without a reload. A reload takes a busy hypervisor many
+        # seconds, and applies unit files that its owner has edited and not yet loaded.
+        f"systemctl start {timer} || {{ systemctl daemon-reload; systemctl start {timer}; }}",
+        f"systemctl is-active --quiet {timer}",
+        "echo armed",
+    ]
+    return "\n".join([*lines, ""])
+
+
 def _checked_write(command: str, path: str) -> str:
     """Return a command that ends the script, and names ``path``, if it fails.
 
@@ -224,10 +289,13 @@ def _checked_write(command: str, path: str) -> str:
     return f"{{ {command}; }} || {{ echo 'could not write to {path}' >&2; exit 1; }}"
 
 
-def deadman_files(deadman: DeadManTimer, actions: Sequence[UndoStep]) -> dict[str, str]:
+def deadman_files(
+    deadman: DeadManTimer, actions: Sequence[UndoStep], *, is_persistent: bool = True
+) -> dict[str, str]:
     """Return the scripts and unit files of a dead-man timer, keyed by their path on the host."""
+    home, units = _directories(deadman, is_persistent=is_persistent)
     check = CHECK.format(
-        home=deadman.persistent_directory,
+        home=home,
         run=deadman.run,
         lease=deadman.lease_s,
         id=deadman.id,
@@ -235,12 +303,12 @@ def deadman_files(deadman: DeadManTimer, actions: Sequence[UndoStep]) -> dict[st
         remove=_removal_command(deadman),
     )
     return {
-        f"{deadman.persistent_directory}/undo.sh": undo_script(actions),
-        f"{deadman.persistent_directory}/check.sh": check,
-        f"{UNITS}/{deadman.unit}.service": SERVICE.format(
-            id=deadman.id, home=deadman.persistent_directory, timeout=SERVICE_TIMEOUT_S
+        f"{home}/undo.sh": undo_script(actions),
+        f"{home}/check.sh": check,
+        f"{units}/{deadman.unit}.service": SERVICE.format(
+            id=deadman.id, home=home, timeout=SERVICE_TIMEOUT_S
         ),
-        f"{UNITS}/{deadman.unit}.timer": TIMER.format(id=deadman.id, tick=TICK_S),
+        f"{units}/{deadman.unit}.timer": TIMER.format(id=deadman.id, tick=TICK_S),
     }
 
 
@@ -260,7 +328,7 @@ def undo_script(actions: Sequence[UndoStep]) -> str:
 def _removal_command(deadman: DeadManTimer) -> str:
     """Return the command that removes a dead-man timer; safe to repeat or to run from the timer."""
     units = f"{deadman.unit}.timer {deadman.unit}.service"
-    paths = f"{UNITS}/{deadman.unit}.timer {UNITS}/{deadman.unit}.service"
+    paths = " ".join(f"{top}/{unit}" for top in (UNITS, RUNTIME_UNITS) for unit in units.split())
     # Renamed first, so that a simultaneous renewal has no directory to write to.
     gone = f"{deadman.run}.gone"
     return (

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
-from blackstart.drills.safety.deadman import UNITS
+from blackstart.drills.safety.deadman import RUNTIME_UNITS, UNITS
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.timeouts import gather
@@ -61,10 +61,11 @@ class HostLeaseClient:
     def run(self, host: str, operation: str = "", **values: object) -> HostLeaseStatus:
         """Run an operation on one machine atomically; without one, only read. Never raises."""
         quoted = {name: shlex.quote(_one_line(str(value))) for name, value in values.items()}
+        timers = " ".join(f"{top}/{UNIT_PREFIX}*.timer" for top in (UNITS, RUNTIME_UNITS))
         script = (
             _SCRIPTS("load", CONTROLLER=shlex.quote(self.controller))
             + (_SCRIPTS(operation, **quoted) if operation else "")
-            + _SCRIPTS("report", TIMERS=f"{UNITS}/{UNIT_PREFIX}*.timer")
+            + _SCRIPTS("report", TIMERS=timers)
         )
         try:
             result = self.runner.run(host, script, timeout_s=self.timeout_s)

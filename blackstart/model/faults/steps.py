@@ -45,6 +45,9 @@ class LeftoverCheck(NamedTuple):
 class UndoStep(HostCommandStep, ABC):
     """Base of every undo action."""
 
+    is_replaced_by_reboot: ClassVar[bool] = False
+    """Whether a reboot leaves the host as it would have without the fault."""
+
     @abstractmethod
     def command(self) -> str:
         """Return the shell command that performs the undo; it is safe to repeat."""
@@ -60,6 +63,10 @@ class UndoStep(HostCommandStep, ABC):
     def under_way(self) -> str | None:
         """Return a shell test that succeeds while the undo is running; ``None`` if it is quick."""
         return None
+
+    def reboot_suffices(self) -> str:
+        """Return a shell test that succeeds if a reboot would make this undo unnecessary."""
+        return "true" if self.is_replaced_by_reboot else "false"
 
     def leftover_check(self) -> LeftoverCheck | None:
         """Return the check for what may remain after the undo, if anything can."""

@@ -54,6 +54,7 @@ FIND_SAVED_TABLE = (
 class StartUnitStep(UndoStep):
     """Start a systemd unit that a fault stopped."""
 
+    is_replaced_by_reboot = True
     kind: Literal["start-unit"] = "start-unit"
     unit: Unit
 
@@ -75,6 +76,7 @@ class StartUnitStep(UndoStep):
 class StopTransientUnitStep(UndoStep):
     """Stop a transient unit that a fault started; its name must begin with ``blackstart-``."""
 
+    is_replaced_by_reboot = True
     kind: Literal["end-own-unit"] = "end-own-unit"
     unit: OwnUnit
 
@@ -90,6 +92,7 @@ class StopTransientUnitStep(UndoStep):
 class DeleteNftTableStep(UndoStep):
     """Delete an nftables table that a fault added; its name must begin with ``blackstart_``."""
 
+    is_replaced_by_reboot = True
     kind: Literal["drop-nft-table"] = "drop-nft-table"
     table: OwnTable
     family: Literal["inet", "bridge"] = Field(

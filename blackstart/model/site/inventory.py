@@ -324,7 +324,7 @@ class Node(InventorySection):
     power_switch: PowerSwitch | None = None
     """A smart plug or PDU outlet that cuts the node's power in drills, instead of a BMC."""
     reboot_command: RebootCommand | None = None
-    """Your command that reboots a node with ``ssh: none``, for the fault ``reboot``."""
+    """Your command for the fault ``reboot``. A node without a login or systemd needs one."""
     power_returns: Attestation | None = None
     """Your confirmation that the node starts by itself after a power cut. Use it if the node has no
     BMC, or if its BMC does not report this setting."""

@@ -1,4 +1,4 @@
-"""The command that reboots a node without a login, and the faults to which it may consent."""
+"""The command that reboots a node, and the faults to which one without a login may consent."""
 
 # Annotations are not postponed: pydantic would compile each of them again on import.
 from collections.abc import Iterator
@@ -24,12 +24,6 @@ def _check_nodes(document: Document) -> Iterator[InventoryProblem]:
     for name, node in entries(document, "nodes"):
         if (node.get("ssh") or document.get("ssh")) == "none":
             yield from _check_consents_without_login(name, node)
-        elif node.get("reboot_command") is not None:
-            yield InventoryProblem(
-                ("nodes", name, "reboot_command"),
-                f"node '{name}' has an ssh login, so its `reboot_command` would never run",
-                "remove `reboot_command`, or add `ssh: none` to the node",
-            )
 
 
 def _check_consents_without_login(name: str, node: Document) -> Iterator[InventoryProblem]:

@@ -58,7 +58,7 @@ class Left(SimulatedDeadManTimers):
 class FullRun(SimulatedDeadManTimers):
     """No host has space for a lease."""
 
-    def storage_problems(self, host: str) -> tuple[str, ...]:
+    def storage_problems(self, host, actions) -> tuple[str, ...]:
         return ("/run is full",)
 
 

@@ -77,6 +77,9 @@ class RestoreServiceStep(UndoStep):
     def under_way(self) -> str | None:
         return self.step.under_way()
 
+    def reboot_suffices(self) -> str:
+        return self.step.reboot_suffices()
+
     def by_hand(self) -> str:
         return self.step.by_hand()
 

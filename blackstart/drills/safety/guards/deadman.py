@@ -19,7 +19,7 @@ class DeadManStorageGuard:
         deadman = request.plan.deadman
         if deadman is None:
             return SafetyGuardApproval("this fault needs no dead-man timer", applies=False)
-        if problems := request.site.deadmen.storage_problems(deadman.host):
+        if problems := request.site.deadmen.storage_problems(deadman.host, request.plan.undo):
             return (
                 f"{deadman.host} cannot store the dead-man timer that would undo the fault: "
                 f"{'; '.join(problems)}"

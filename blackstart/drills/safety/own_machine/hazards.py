@@ -60,6 +60,8 @@ def find_hazards(
         yield f"{plan.fault} could starve it, or disturb its records or its probes; {ELSEWHERE}"
     elif is_orderly_reboot and (request.terms.hand_over is None or request.is_follow_up):
         yield NOT_RESUMABLE
+    elif is_orderly_reboot and plan.reboot_command_hash is not None:
+        yield f"it continues only after a reboot by systemd, not by `reboot_command`; {ELSEWHERE}"
     if request.is_outlook or site.simulated:
         return
     yield from _memory_hazards(request, machine)

@@ -467,7 +467,7 @@ def assess(  # noqa: PLR0913
         )
         for group in group_by_cause(remaining, before)
     )
-    optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units", "containers")
+    optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units")
     return RecoveryAssessment(
         host=host,
         before=before,

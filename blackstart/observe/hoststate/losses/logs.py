@@ -27,6 +27,7 @@ from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.losses.edits import edit_hint, file_stem
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subjects.containers import DOCKER_RUNS
 from blackstart.observe.hoststate.subjects.packages import describe_refresh
 from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
 from blackstart.runtime.redaction import mask_log_line
@@ -112,7 +113,7 @@ def read_failure_reason(runner: CommandRunner, host: str, name: str, manager: st
 def _service_script(name: str, manager: str) -> str:
     if manager == "systemd":
         return _SH("unit", UNIT=shlex.quote(name), NAME=shlex.quote(file_stem(name)))
-    return _SH("container", ENGINE=manager, NAME=shlex.quote(name))
+    return _SH("container", ENGINE=manager, NAME=shlex.quote(name), DOCKER_RUNS=DOCKER_RUNS)
 
 
 def _run_scripts(

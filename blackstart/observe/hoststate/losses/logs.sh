@@ -23,7 +23,7 @@ grep -hs '^Condition' "$(systemctl show --value -p FragmentPath -- @UNIT@)"
 # A query would start a stopped Docker through its socket, and with it the containers.
 engine=@ENGINE@
 if [ "$engine" = docker ]; then
-    systemctl is-active --quiet docker.service snap.docker.dockerd.service || exit 0
+    @DOCKER_RUNS@ || exit 0
     unset DOCKER_HOST; export DOCKER_CONTEXT=default
 fi
 @ENGINE@ inspect --type container --format \

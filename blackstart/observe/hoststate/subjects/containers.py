@@ -38,6 +38,8 @@ LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
 _KEPT_RUNNING = ("always", "unless-stopped")
 _SH = ShellScriptFile(__file__)
+DOCKER_RUNS = _SH("docker_runs").strip()
+"""A shell test that Docker runs, which does not start it through its socket."""
 _LABELS = (
     *("com.docker.compose.project", "com.docker.compose.service"),
     *("com.docker.compose.container-number", "com.docker.compose.oneoff"),
@@ -326,7 +328,10 @@ CONTAINERS = HostStateTopic(
     lambda output: _parse_containers(output.lines("containers")),
     (
         shell_section(
-            "containers", 60, _SH("containers", FORMAT=shlex.quote(_FORMAT)), source="docker ps"
+            "containers",
+            60,
+            _SH("containers", FORMAT=shlex.quote(_FORMAT), DOCKER_RUNS=DOCKER_RUNS),
+            source="docker ps",
         ),
     ),
     counts=("container", lambda found: sum(it.status == "running" for it in found.values())),

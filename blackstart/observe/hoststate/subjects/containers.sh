@@ -1,11 +1,18 @@
 # shellcheck shell=sh
 # shellcheck disable=SC2086 # the list of ids is split on purpose
 
+#: docker_runs
+# A daemon that failed leaves its socket behind. With hidepid, only the socket is visible.
+if [ -d /run/systemd/system ]; then
+    systemctl is-active --quiet docker.service snap.docker.dockerd.service
+else
+    [ -S /var/run/docker.sock ] && { [ ! -d /proc/1 ] || grep -qsx dockerd /proc/[0-9]*/comm; }
+fi
+
 #: containers
 # Any query would start a socket-activated Docker, so check that it is running first.
 command -v docker >/dev/null || exit 0
-[ -d /run/systemd/system ] || { echo 'unknown cannot check for Docker without systemd'; exit 0; }
-systemctl is-active --quiet docker.service snap.docker.dockerd.service || exit 0
+@DOCKER_RUNS@ || exit 0
 unset DOCKER_HOST; export DOCKER_CONTEXT=default
 ids=$(docker ps -aq --no-trunc) || { echo 'unknown this user cannot query Docker'; exit 0; }
 date +%s || exit
