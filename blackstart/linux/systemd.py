@@ -15,6 +15,8 @@ _COUPLINGS = (
     *("Conflicts", "ConflictedBy"),
 )
 SIDE_EFFECT_PROPERTIES = (*_HANDLERS, *_ACTIONS, *_COUPLINGS)
+NO_SYSTEMD = "offline"
+"""The state that systemctl(1) reports if another program is the init system."""
 RUN_WITH_PATH = 'systemd-run --quiet --collect --setenv=PATH="$PATH"'
 """Starts a transient unit with the caller's PATH. On NixOS, a unit's own has only systemd."""
 

@@ -6,14 +6,13 @@ from dataclasses import dataclass
 
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
+from blackstart.linux.systemd import NO_SYSTEMD
 from blackstart.pace import paced
 
 LOOK = "cat /proc/sys/kernel/random/boot_id; systemctl is-system-running"
 COMMAND_TIMEOUT_S = paced(10.0)
 BITE_WINDOW_S = paced(30.0)
 """Seconds after a reboot command at which a node that still runs has certainly ignored it."""
-NO_SYSTEMD = "offline"
-"""The state that systemctl(1) reports if another program is the init system."""
 _NOT_FOUND = 127
 
 

@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
+from blackstart.linux.systemd import NO_SYSTEMD
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.inventory import Inventory, Node
 
-UP = frozenset({"running", "degraded"})
+UP = frozenset({"running", "degraded", NO_SYSTEMD})
 """The systemd states that mean the boot has finished. A failed unit is reported as a change."""
 
 

@@ -80,6 +80,8 @@ def no_systemd_cause(host: str, container: str = "") -> FindingRootCause:
         )
         return FindingRootCause(name, what, "verify that host instead: blackstart verify root@HOST")
     what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
-    return FindingRootCause(
-        name, what, "if it is a container, verify its host: blackstart verify root@HOST"
+    fix = (
+        "only a reboot can show that: drill one with `reboot_command`, or reboot it between "
+        "`verify --before reboot` and `verify --after reboot`; for a container, verify its host"
     )
+    return FindingRootCause(name, what, fix)

@@ -62,7 +62,10 @@ class HostFacts(Record):
     kernel: Observed[str]
     """The release of the running kernel, as ``6.12.48+deb13-amd64``."""
     system_state: Observed[str]
-    """The output of ``systemctl is-system-running``: ``running``, ``degraded``, ``starting`` ..."""
+    """The output of ``systemctl is-system-running``: ``running``, ``degraded``, ``starting`` ...
+
+    It is ``offline`` on a host without systemd.
+    """
     failed_units: Observed[tuple[str, ...]]
     """The systemd units in the failed state."""
     mounts: Observed[tuple[Mount, ...]]

@@ -21,6 +21,7 @@ from blackstart.drivers.sections import (
 )
 from blackstart.errors import DriverError
 from blackstart.linux.mounts import unescape
+from blackstart.linux.systemd import NO_SYSTEMD
 from blackstart.model.hosts.mount_probe import wait_for_open_command
 from blackstart.model.snapshots.facts import (
     HostFacts,
@@ -76,11 +77,10 @@ STATE = (
     program_section("addresses", 3, "ip", "-br", "addr", "show", source="ip -br addr"),
     MOUNTS,
     # It exits with 1 for every state but "running"; the output is valid all the same.
-    program_section(
+    shell_section(
         "state",
         5,
-        "systemctl",
-        "is-system-running",
+        f"command -v systemctl >/dev/null && exec systemctl is-system-running; echo {NO_SYSTEMD}",
         statuses=(0, 1),
         source="systemctl is-system-running",
     ),
@@ -134,13 +134,19 @@ def parse_host_state(host: str, answers: Mapping[str, ScriptSectionOutput]) -> H
     """Parse one host's output into its state; an unreadable fact has an error."""
     reader = FactParser(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)
+    state, failed = (
+        reader.fact("state", _parse_system_state),
+        reader.fact("failed", parse_failed_units),
+    )
+    if state.value == NO_SYSTEMD:
+        failed = Observed(source=state.source, value=())
     return HostFactsWithVotes(
         facts=HostFacts(
             boot_id=reader.fact("boot_id", _parse_boot_id),
             uptime_s=reader.fact("uptime", _parse_uptime),
             kernel=reader.fact("kernel", _require_single_word),
-            system_state=reader.fact("state", _parse_system_state),
-            failed_units=reader.fact("failed", parse_failed_units),
+            system_state=state,
+            failed_units=failed,
             mounts=reader.fact("mounts", _parse_mounts),
             addresses=reader.fact("addresses", _parse_addresses),
             memory_available_kib=reader.fact("memory", _parse_available_memory),

@@ -46,7 +46,7 @@ from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.workloads import NODE
 
 EVIDENCE_LINES = 12
-_EXPLANATORY = ("edited", "edit_times", "killed", "programs", "snaps")
+_EXPLANATORY: tuple[str, ...] = ("edited", "edit_times", "killed", "programs", "snaps")
 """The parts that only explain other losses, or give warnings."""
 _KINDS = {"guests": "guest", "clusters": "cluster"} | {
     part.name: part.counts[0] for part in SUBJECTS if part.counts
@@ -467,7 +467,9 @@ def assess(  # noqa: PLR0913
         )
         for group in group_by_cause(remaining, before)
     )
-    optional = _EXPLANATORY if before.runs_systemd else (*_EXPLANATORY, "units")
+    optional = _EXPLANATORY
+    if not before.runs_systemd:  # earlier versions could read neither
+        optional += ("units",) if before.containers.known else ("units", "containers")
     return RecoveryAssessment(
         host=host,
         before=before,

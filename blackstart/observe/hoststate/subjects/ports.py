@@ -74,13 +74,22 @@ def _parse_ports(lines: Lines) -> ListeningPorts:
     )
 
 
+def _is_daemon(key: str, ports: ListeningPorts) -> bool:
+    """Return whether a port on a host without units is a server's, and no ssh tunnel."""
+    program, port = ports.listeners[key].program, int(key.partition("/")[0])
+    has_units = any(listener.unit for listener in ports.listeners.values())
+    return (
+        not (has_units or program.startswith("ssh")) and bool(program) and port < ports.random_from
+    )
+
+
 def _is_stable_port(key: str, ports: ListeningPorts) -> bool:
     """Return whether a port is expected to listen again after a reboot."""
     number, _, protocol = key.partition("/")
     port, listener = int(number), ports.listeners[key]
     if listener.unit.startswith(_SESSIONS) and (listener.loopback or protocol != "tcp"):
         return False
-    if listener.loopback and (not listener.unit or port in _CONSOLES):
+    if listener.loopback and (port in _CONSOLES or not (listener.unit or _is_daemon(key, ports))):
         return False
     if protocol == "udp" and port in _UDP_SERVICES:
         return True
