@@ -417,7 +417,6 @@ def test_renewal_after_the_reboot_of_a_firewall_guest(tmp_path, refusal, verdict
     [
         ({"may_break": {"reboot": CONSENT}}, {}, "no command that reboots it; add `reboot_command"),
         ({"may_break": {"cpu-load": CONSENT}}, {}, "cpu-load needs a login.*reboot and power-cut"),
-        ({}, COMMAND, "its `reboot_command` would never run; remove"),
     ],
 )
 def test_inventory_rejects_what_cannot_work(router, client, error):

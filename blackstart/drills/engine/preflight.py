@@ -36,6 +36,7 @@ from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guest_logins import plan_with_login
+from blackstart.drills.safety.init_system import require_systemd
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
@@ -346,6 +347,7 @@ class DrillPreflight(DrillComponent):
                 None if self.site.twin else describe_open_faults(self.site, self.drill.options)
             )
             if earlier is None:
+                require_systemd(site, drill.faults)  # the first error is then only a symptom
                 raise
             raise Refusal([f"{NoOpenFaultsGuard.name}: {earlier}", str(error)]) from error
         if tuned.strength.values or tuned.strength.open_ended:

@@ -20,11 +20,15 @@ from blackstart.drills.safety.open_drills import (
 )
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
+from blackstart.linux.systemd import NO_SYSTEMD
 from blackstart.model.faults.table import kind_of
 from blackstart.model.values.text import join_with_and
 from blackstart.runtime.permissions import sudo_caller
 
-HAS_BOOTED = "systemctl is-system-running | grep -qxE 'running|degraded'"
+HAS_BOOTED = (
+    "! command -v systemctl >/dev/null || "
+    f"systemctl is-system-running | grep -qxE 'running|degraded|{NO_SYSTEMD}'"
+)
 
 
 def undo_checks(plans: Sequence[FaultPlan]) -> list[UndoCheck]:

@@ -81,7 +81,7 @@ def no_systemd_cause(host: str, container: str = "") -> FindingRootCause:
         return FindingRootCause(name, what, "verify that host instead: blackstart verify root@HOST")
     what = f"{host} does not run systemd, so blackstart cannot tell what it starts at boot"
     fix = (
-        "only a reboot can show that: drill one with `reboot_command`, or reboot it between "
-        "`verify --before reboot` and `verify --after reboot`; for a container, verify its host"
+        "a reboot drill with `reboot_command` shows what comes back; if it is a container, verify "
+        "its host: blackstart verify root@HOST"
     )
     return FindingRootCause(name, what, fix)

@@ -1,5 +1,7 @@
 #!/bin/sh
 #: units
+command -v systemctl >/dev/null ||
+    { echo 'it does not run systemd, which the dead-man timer of a service fault needs' >&2; exit 1; }
 units=$(@SHOW@ @PATTERNS@) || exit
 printf '%s\n\n' "$units"
 # A pattern matches no inactive unit, so those that a service wants are read by name.

@@ -150,7 +150,8 @@ def _add_missing_container(
     is_final = is_docker_up and was.restart in _KEPT_RUNNING
     text, fix = f"container {key} is missing", "docker ps -a"
     if not is_docker_up:
-        text, fix = f"{text}, or Docker is stopped", status_command("docker.service")
+        text += ", or Docker is stopped"
+        fix = status_command("docker.service") if comparison.before.runs_systemd else "docker info"
     elif is_final and not has_others:
         text += ", and Docker has no containers at all"
         fix = "docker info  # check the root directory and the storage driver"

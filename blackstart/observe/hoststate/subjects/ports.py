@@ -74,22 +74,13 @@ def _parse_ports(lines: Lines) -> ListeningPorts:
     )
 
 
-def _is_daemon(key: str, ports: ListeningPorts) -> bool:
-    """Return whether a port on a host without units is a server's, and no ssh tunnel."""
-    program, port = ports.listeners[key].program, int(key.partition("/")[0])
-    has_units = any(listener.unit for listener in ports.listeners.values())
-    return (
-        not (has_units or program.startswith("ssh")) and bool(program) and port < ports.random_from
-    )
-
-
 def _is_stable_port(key: str, ports: ListeningPorts) -> bool:
     """Return whether a port is expected to listen again after a reboot."""
     number, _, protocol = key.partition("/")
     port, listener = int(number), ports.listeners[key]
     if listener.unit.startswith(_SESSIONS) and (listener.loopback or protocol != "tcp"):
         return False
-    if listener.loopback and (port in _CONSOLES or not (listener.unit or _is_daemon(key, ports))):
+    if listener.loopback and (not listener.unit or port in _CONSOLES):
         return False
     if protocol == "udp" and port in _UDP_SERVICES:
         return True
@@ -99,6 +90,14 @@ def _is_stable_port(key: str, ports: ListeningPorts) -> bool:
     if protocol == "tcp":
         return port < ports.random_from or chosen
     return chosen and port < ports.random_from and port not in _DHCP_CLIENTS
+
+
+def _is_local_server(key: str, ports: ListeningPorts) -> bool:
+    """Return whether a loopback port looks like a daemon's, where no unit can show that."""
+    listener, port = ports.listeners[key], int(key.partition("/")[0])
+    is_fixed = key.endswith("/tcp") and port < min(ports.random_from, RANDOM_PORTS)
+    is_tunnel = listener.program.startswith(("ssh", "dropbear")) or port in _CONSOLES
+    return listener.loopback and is_fixed and bool(listener.program) and not is_tunnel
 
 
 def _is_transient_listener(listener: ListeningPort, units: SystemdState | None) -> bool:
@@ -134,7 +133,9 @@ def lasting_listeners(state: HostState) -> dict[str, ListeningPort]:
     return {
         key: listener
         for key, listener in (ports.listeners.items() if ports else ())
-        if ports and _is_stable_port(key, ports) and not _is_transient_listener(listener, units)
+        if ports
+        if _is_stable_port(key, ports) or (not state.runs_systemd and _is_local_server(key, ports))
+        if not _is_transient_listener(listener, units)
         if not _is_of_masked_service(state, key, listener)
     }
 

@@ -211,9 +211,11 @@ def test_expired_or_damaged_lease_is_replaced(lab, fields):
 
 
 @pytest.mark.extended(keep=1)
-@pytest.mark.parametrize("host", ["app", "router"])
-def test_dead_man_timer_on_any_node_refuses_until_it_is_gone_or_waived(lab, host):
-    timer = lab.write(host, TIMER, "")
+@pytest.mark.parametrize(
+    ("host", "path"), [("app", TIMER), ("router", TIMER), ("app", TIMER.replace("etc/", "run/"))]
+)
+def test_dead_man_timer_on_any_node_refuses_until_it_is_gone_or_waived(lab, host, path):
+    timer = lab.write(host, path, "")
     with pytest.raises(Refusal, match=f"leftovers: .* on {host}"):
         lab.acquire("server")
     lab.acquire("server", "two", waive={"leftovers": "it is harmless"})

@@ -6,6 +6,7 @@ is real: dash, the kernel's boot id and uptime, the files.
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -15,7 +16,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drills.faults.container_steps import StartContainerStep
 from blackstart.drills.faults.on_host import run_guarded
+from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drills.safety import deadman as safety
 from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer, deadman_files
 from blackstart.drivers.base import CommandResult
@@ -26,6 +29,7 @@ from blackstart.model.faults import deadman as model
 from blackstart.model.faults.deadman import FIRED, DeadManTimer
 from blackstart.model.faults.undo import (
     RedeployComposeProjectStep,
+    RunCustomUndoStep,
     StartUnitStep,
     StopTransientUnitStep,
     UndoStep,
@@ -64,7 +68,7 @@ class Host:
     @property
     def left(self) -> list[str]:
         """Every file of the dead-man that is there."""
-        tops = (self.root / "var", self.root / "run", self.root / "units")
+        tops = (self.root / name for name in ("var", "run", "units", "runtime-units"))
         found = (path for top in tops for path in top.rglob("*"))
         return sorted(path.name for path in found if path.name != "timers.target.wants")
 
@@ -136,6 +140,8 @@ def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Host:
     monkeypatch.setattr(safety, "RUN", str(tmp_path / "run"))
     monkeypatch.setattr(safety, "UNITS", str(tmp_path / "units"))
     monkeypatch.setattr(safety, "WANTS", str(tmp_path / "units" / "timers.target.wants"))
+    monkeypatch.setattr(safety, "RUNTIME_UNITS", str(tmp_path / "runtime-units"))
+    (tmp_path / "runtime-units").mkdir()
     (tmp_path / "units").mkdir()
     (tmp_path / "bin").mkdir()
     found = Host(tmp_path, DeadManTimer("drill-1", "pve1", LEASE_S))
@@ -328,20 +334,67 @@ class TestFullFileSystem:
     )
     def test_free_space_is_read_before_the_drill(self, host: Host, usage, problem) -> None:
         driver = DeadManTimerDriver(host)
-        assert driver.storage_problems("pve1") == ()
+        assert driver.storage_problems("pve1", ()) == ()
         full = f'case "$*" in */run) echo {usage} ;; *) echo 0 0 1 0 0 ;; esac'
         host.program("stat", f"#!/bin/sh\n{full}\n")
-        problems = [text.partition(";")[0] for text in driver.storage_problems("pve1")]
+        problems = [text.partition(";")[0] for text in driver.storage_problems("pve1", ())]
         assert problems == ([f"{host.root}/run {problem}"] if problem else [])
 
 
-def test_timer_cannot_be_stored_in_the_store_of_nixos(host: Host) -> None:
-    units = host.root / "nix/store/system-units"
-    units.parent.mkdir(parents=True)
-    (host.root / "units").rename(units)
-    (host.root / "units").symlink_to(units)
-    (problem,) = DeadManTimerDriver(host).storage_problems("pve1")
-    assert problem.startswith("NixOS keeps")
+class TestReadOnlyUnitDirectory:
+    """As on NixOS, the directory is a link into the store."""
+
+    @pytest.fixture
+    def host(self, host: Host) -> Host:
+        DeadManTimerDriver(host).disarm(host.deadman)
+        units = host.root / "nix/store/system-units"
+        units.parent.mkdir(parents=True)
+        (host.root / "units").rename(units)
+        (host.root / "units").symlink_to(units)
+        return host
+
+    def test_timer_is_stored_in_memory_and_removes_itself(self, host: Host) -> None:
+        driver = DeadManTimerDriver(host)
+        assert driver.storage_problems("pve1", [StartUnitStep(unit="maas.service")]) == ()
+        arm(host)
+        service = host.root / f"runtime-units/{host.deadman.unit}.service"
+        assert str(service) in driver.traces("pve1")
+        assert not host.home.exists()
+        assert not list((host.root / "units").rglob("blackstart*"))
+        (command,) = re.findall("ExecStart=(.*)", service.read_text())
+        host.sh(command)
+        assert not host.undone
+        driver.fire(host.deadman)
+        host.sh(f"PATH=/nonexistent {command}")
+        assert host.undone
+        assert host.left == []
+
+    def test_disarming_removes_the_timer(self, host: Host) -> None:
+        arm(host)
+        assert DeadManTimerDriver(host).disarm(host.deadman) == ()
+        assert host.left == []
+
+    def test_fault_that_outlasts_a_reboot_is_refused(self, host: Host) -> None:
+        actions = [StartUnitStep(unit="a.service"), RunCustomUndoStep(line="mv a b", proven_by=":")]
+        (problem,) = DeadManTimerDriver(host).storage_problems("pve1", actions)
+        assert re.search("units is read-only.*would still need: mv a b", problem)
+        with pytest.raises(Rejected, match="is read-only"):
+            arm(host, *actions)
+        assert host.left == []
+
+    @pytest.mark.parametrize(
+        ("docker", "is_refused"),
+        [("echo always", False), ("echo unless-stopped", True), ("exit 1", True)],
+    )
+    def test_restart_policy_decides_for_a_container(self, host: Host, docker, is_refused) -> None:
+        host.program("docker", f"#!/bin/sh\n{docker}\n")
+        action = RestoreServiceStep(step=StartContainerStep(container="web"))
+        assert bool(DeadManTimerDriver(host).storage_problems("pve1", [action])) is is_refused
+
+
+def test_timer_cannot_be_stored_if_systemd_is_only_installed(host: Host) -> None:
+    host.program("systemctl", "#!/bin/sh\necho offline; exit 1\n")
+    assert DeadManTimerDriver(host).storage_problems("pve1", ()) == ("it does not run systemd",)
 
 
 def test_timer_cannot_be_stored_without_systemd(tmp_path: Path, monkeypatch) -> None:
@@ -349,7 +402,7 @@ def test_timer_cannot_be_stored_without_systemd(tmp_path: Path, monkeypatch) -> 
         (tmp_path / program).symlink_to(shutil.which(program))
     monkeypatch.setenv("PATH", str(tmp_path))
     driver = DeadManTimerDriver(LocalCommandRunner(("unraid",), None))
-    assert driver.storage_problems("unraid") == ("it does not run systemd",)
+    assert driver.storage_problems("unraid", ()) == ("it does not run systemd",)
 
 
 def test_fired_timer_undoes_the_fault_although_its_lease_is_valid(host: Host) -> None:
@@ -467,5 +520,5 @@ def test_deadman_service_is_exempt_from_the_oom_killer() -> None:
 
 def test_deadman_files_are_readable_only_by_their_owner(host: Host) -> None:
     modes = {path.name: path.stat().st_mode & 0o077 for path in host.home.iterdir()}
-    assert modes == {"check.sh": 0, "undo.sh": 0}
+    assert modes == {"check.sh": 0, "path": 0, "undo.sh": 0}
     assert host.marks.stat().st_mode & 0o077 == 0

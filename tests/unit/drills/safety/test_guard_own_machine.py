@@ -91,6 +91,12 @@ def test_reboot_in_an_owners_scenario_is_refused_with_advice_to_use_testinfra(tm
     assert "--testinfra" in reason
 
 
+def test_reboot_by_command_is_refused(tmp_path):
+    request = inside(tmp_path, reboot("a1"), hand_over=object())
+    request = planned(replace(request, is_outlook=True), parameters={"reboot_command": "hash"})
+    assert "not by `reboot_command`" in refusal("own-path", request)
+
+
 def test_reboot_is_refused_if_a_never_down_group_could_not_be_watched(tmp_path):
     request = inside(tmp_path, reboot("a1"), hand_over=object())
     inventory = request.site.inventory.model_copy(update={"never_down": {"dns": ()}})

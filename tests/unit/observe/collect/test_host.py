@@ -112,6 +112,12 @@ def test_states_and_failed_units(tmp_path: Path) -> None:
     assert facts.failed_units.value == ("a.service",)
 
 
+def test_host_without_systemd_has_no_failed_unit(tmp_path: Path) -> None:
+    tool(tmp_path, "systemctl", '[ "$1" != is-system-running ] || echo offline; exit 1')
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    assert (facts.system_state.value, facts.failed_units.value) == ("offline", ())
+
+
 def test_oom_lines_are_picked_from_the_kernels(tmp_path: Path) -> None:
     tool(
         tmp_path,

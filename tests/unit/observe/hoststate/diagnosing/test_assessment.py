@@ -136,6 +136,12 @@ def test_host_read_errors_are_reported_except_for_the_edited_file_list_or_withou
     assert [it.part for it in assessed(HostState(**before), HostState(**before)).unread] == parts
 
 
+def test_containers_that_became_unreadable_are_reported_without_systemd():
+    before = HostState(containers={"source": "docker ps", "value": {}}, runs_systemd=False)
+    after = HostState(containers=FAILS, runs_systemd=False)
+    assert [problem.part for problem in assessed(before, after).unread] == ["containers"]
+
+
 @pytest.mark.parametrize(
     ("before", "after", "text", "final"),
     [

@@ -67,6 +67,7 @@ def test_unknown_line_in_the_port_listing_is_rejected():
 
 
 SESSION = "session-1.scope"
+NO_SYSTEMD = {"runs_systemd": False}
 SOCKET = {"a.socket": unit(triggers=("a.service",))}
 
 
@@ -79,6 +80,9 @@ SOCKET = {"a.socket": unit(triggers=("a.service",))}
         (port("53/udp", unit=SESSION), False),
         (port(loopback=True), True),
         (port(loopback=True, unit=""), False),
+        (port(loopback=True, unit="") | NO_SYSTEMD, True),
+        (port(loopback=True, unit="", program="sshd") | NO_SYSTEMD, False),
+        (port("40000/tcp", loopback=True, unit="") | NO_SYSTEMD, False),
         (port(unit=""), True),
         (port("5900/tcp", loopback=True), False),
         (port("5900/tcp"), True),
