@@ -11,7 +11,7 @@ from blackstart.drills.safety.init_system import require_systemd
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError, Refusal
 from blackstart.practice.simulation.shell import SimulatedShell
-from tests.simulation.test_appliance_reboot import (
+from tests.support.drills.reboot_commands import (
     BMC,
     CONSENT,
     ScriptedCommand,

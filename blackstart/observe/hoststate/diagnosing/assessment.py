@@ -468,7 +468,7 @@ def assess(  # noqa: PLR0913
         for group in group_by_cause(remaining, before)
     )
     optional = _EXPLANATORY
-    if not before.runs_systemd:  # earlier versions could read neither
+    if not before.runs_systemd:  # earlier versions did not read its containers either
         optional += ("units",) if before.containers.known else ("units", "containers")
     return RecoveryAssessment(
         host=host,

@@ -3,11 +3,10 @@
 
 #: docker_runs
 # A daemon that failed leaves its socket behind. With hidepid, only the socket is visible.
-if [ -d /run/systemd/system ]; then
-    systemctl is-active --quiet docker.service snap.docker.dockerd.service
-else
-    [ -S /var/run/docker.sock ] && { [ ! -d /proc/1 ] || grep -qsx dockerd /proc/[0-9]*/comm; }
-fi
+systemctl is-active --quiet docker.service snap.docker.dockerd.service 2>/dev/null || {
+    [ ! -d /run/systemd/system ] && [ -S /var/run/docker.sock ] &&
+        { [ ! -d /proc/1 ] || grep -qsx dockerd /proc/[0-9]*/comm; }
+}
 
 #: containers
 # Any query would start a socket-activated Docker, so check that it is running first.

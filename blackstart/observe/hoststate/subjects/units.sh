@@ -30,7 +30,7 @@ printf 'ContainerNames=%s\n' "$(grep -lsE '^Exec.*docker (container )?(run|creat
     done | tr '\n' ';')"
 
 #: units
-[ -d /run/systemd/system ] || { echo Systemd=no; echo 'unavailable the system does not run systemd'; exit 0; }
+[ -d /run/systemd/system ] || { echo Systemd=no; echo 'unknown the system does not run systemd'; exit 0; }
 TZ=UTC; export TZ
 date +Now=%s || exit
 # The start of a new process is the kernel's uptime, even where a container fakes /proc/uptime.

@@ -194,6 +194,6 @@ def test_memory_fill_undo_succeeds_before_the_fill_starts_and_while_it_runs(benc
 
 
 def test_memory_fill_command_escapes_every_dollar_for_systemd() -> None:
-    command = FillMemoryStep(name="x", mib=1).command().partition(" systemd-run ")[2]
+    command = FillMemoryStep(name="x", mib=1).command().partition(" --unit=")[2]
     assert "$" in command
     assert not re.search(r"(?<!\$)(\$\$)*\$(?!\$)", command)

@@ -51,7 +51,8 @@ class Silent(SimulatedDeadManTimers):
     def traces(self, host: str) -> tuple[str, ...]:
         raise Unreachable(f"{host}: no route to host")
 
-    storage_problems = traces
+    def storage_problems(self, host, actions):
+        return self.traces(host)
 
 
 UNSEEN: Mapping[str, Asked] = {

@@ -67,7 +67,6 @@ def test_unknown_line_in_the_port_listing_is_rejected():
 
 
 SESSION = "session-1.scope"
-NO_SYSTEMD = {"runs_systemd": False}
 SOCKET = {"a.socket": unit(triggers=("a.service",))}
 
 
@@ -80,9 +79,6 @@ SOCKET = {"a.socket": unit(triggers=("a.service",))}
         (port("53/udp", unit=SESSION), False),
         (port(loopback=True), True),
         (port(loopback=True, unit=""), False),
-        (port(loopback=True, unit="") | NO_SYSTEMD, True),
-        (port(loopback=True, unit="", program="sshd") | NO_SYSTEMD, False),
-        (port("40000/tcp", loopback=True, unit="") | NO_SYSTEMD, False),
         (port(unit=""), True),
         (port("5900/tcp", loopback=True), False),
         (port("5900/tcp"), True),
@@ -107,6 +103,15 @@ SOCKET = {"a.socket": unit(triggers=("a.service",))}
 )
 def test_random_and_on_demand_ports_are_not_expected_after_a_boot(parts, expected):
     assert bool(lasting_listeners(state(**parts))) is expected
+
+
+@pytest.mark.parametrize(
+    ("key", "program", "expected"),
+    [("6379/tcp", "redis", True), ("6379/tcp", "sshd", False), ("40000/tcp", "node", False)],
+)
+def test_loopback_port_of_a_daemon_is_expected_without_systemd(key, program, expected):
+    before = state(**port(key, loopback=True, unit="", program=program))
+    assert bool(lasting_listeners(before.model_copy(update={"runs_systemd": False}))) is expected
 
 
 def asked(number):
