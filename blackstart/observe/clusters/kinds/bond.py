@@ -19,7 +19,8 @@ NAME = "bond"
 INTERFACES = shell_section(
     "addresses",
     30,
-    "ip -j -d address 2>/dev/null || echo 'unavailable the host has no ip(8) that prints JSON'\n",
+    "ip -j -d address 2>/dev/null || ip -o address 2>/dev/null || "  # BusyBox prints no JSON
+    "echo 'unavailable the host has no ip(8)'\n",
     source="ip address",
 )
 """A host's state has this section anyway, for its addresses."""

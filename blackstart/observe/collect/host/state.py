@@ -48,6 +48,12 @@ _OOM = _SH("oom", HAS_LINES=HAS_LINES, BANNER=BOOT_BANNER, MOST_LINES=MOST_OOM_L
 
 
 _FAILED = ("list-units", "--state=failed", "--plain", "--no-legend", "--no-pager", "--full")
+_ADDRESSES = """\
+ip -br addr show 2>/dev/null && exit
+listing=$(ip -o addr show) || exit
+printf '%s\\n' "$listing" | awk 'NF { print $2, $3, $4 }'
+"""
+"""BusyBox has no ``-br``, and prints a line for each address."""
 
 OOM_COUNT = builtin_section("oom_count", _SH("oom_count"), source="oom_kill of /proc/vmstat")
 FAILED = program_section(
@@ -74,7 +80,7 @@ STATE = (
     ),
     builtin_section("memory", _SH("memory"), source="/proc/meminfo"),
     OOM_COUNT,
-    program_section("addresses", 3, "ip", "-br", "addr", "show", source="ip -br addr"),
+    shell_section("addresses", 3, _ADDRESSES, source="ip -br addr"),
     MOUNTS,
     # It exits with 1 for every state but "running"; the output is valid all the same.
     shell_section(

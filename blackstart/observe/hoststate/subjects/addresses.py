@@ -30,15 +30,28 @@ _TAILSCALE_TABLE = "52"
 _SH = ShellScriptFile(__file__)
 
 
+def _parse_plain_links(lines: Lines) -> Iterator[dict[str, Any]]:
+    """Convert BusyBox's ``ip -o address`` to iproute2's JSON, with one link for each address."""
+    for line in lines:
+        _, name, family, address, *words = line.partition("\\")[0].split()
+        local, _, length = address.partition("/")
+        entry: dict[str, Any] = dict.fromkeys(words, True)
+        entry["local"], entry["prefixlen"] = local, length or ip_interface(local).max_prefixlen
+        entry["scope"] = words[words.index("scope") + 1]
+        entry["temporary"] = family == "inet6" and "secondary" in words  # the same flag
+        yield {"ifname": name, "addr_info": [entry]}
+
+
 def _parse_addresses(lines: Lines) -> dict[str, AddressInterfaceInfo]:
     """Parse the global addresses, without temporary, tentative and expiring ones."""
+    text = "\n".join(lines)
     return {
         f"{entry['local']}/{entry['prefixlen']}": AddressInterfaceInfo(
             name=link["ifname"],
             kind=link.get("linkinfo", {}).get("info_kind", ""),
             dynamic=bool(entry.get("dynamic")),
         )
-        for link in json.loads("\n".join(lines))
+        for link in (_parse_plain_links(lines) if text[:1].isdigit() else json.loads(text))
         for entry in link.get("addr_info", ())
         if entry.get("scope") == "global" and "local" in entry
         if not (entry.get("temporary") or entry.get("tentative") or entry.get("dadfailed"))

@@ -118,6 +118,12 @@ def test_host_without_systemd_has_no_failed_unit(tmp_path: Path) -> None:
     assert (facts.system_state.value, facts.failed_units.value) == ("offline", ())
 
 
+def test_addresses_are_read_with_the_ip_of_busybox(tmp_path: Path) -> None:
+    tool(tmp_path, "ip", '[ "$1" = -o ] && echo "2: eth0    inet 192.0.2.10/24 scope global eth0"')
+    facts = collect_host_state(LocalRunner(tmp_path), "here", timeout_s=60).facts
+    assert facts.addresses.value == {"eth0": ("192.0.2.10",)}
+
+
 def test_oom_lines_are_picked_from_the_kernels(tmp_path: Path) -> None:
     tool(
         tmp_path,

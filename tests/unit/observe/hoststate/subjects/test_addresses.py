@@ -79,3 +79,22 @@ def test_missing_route_that_banned_a_single_ip_is_only_a_warning():
     changes = compare(*(HostState(routes=Observed(source="test", value=it)) for it in (routes, {})))
     assert [it.before for it in changes.warnings] == ["unreachable 203.0.113.7"]
     assert [it.before for it in changes.lost] == ["blackhole 10.0.0.0/8"]
+
+
+def test_addresses_are_parsed_from_the_output_of_busybox():
+    addresses = _parse_addresses(
+        (
+            r"1: lo    inet 127.0.0.1/8 scope host lo\  valid_lft forever",
+            r"2: eth0    inet 192.0.2.10/24 brd 192.0.2.255 scope global eth0\  valid_lft",
+            r"2: eth0    inet 192.0.2.11/24 scope global secondary eth0\  valid_lft forever",
+            r"2: eth0    inet6 2001:db8::1/64 scope global secondary dynamic \  valid_lft 9sec",
+            r"2: eth0    inet6 2001:db8::2/64 scope global dynamic \  valid_lft 9sec",
+            r"3: tun0    inet 198.51.100.1 peer 198.51.100.2/32 scope global tun0\  valid_lft",
+        )
+    )
+    assert {address: (link.name, link.dynamic) for address, link in addresses.items()} == {
+        "192.0.2.10/24": ("eth0", False),
+        "192.0.2.11/24": ("eth0", False),
+        "2001:db8::2/64": ("eth0", True),
+        "198.51.100.1/32": ("tun0", False),
+    }

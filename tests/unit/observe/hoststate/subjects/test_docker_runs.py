@@ -18,7 +18,7 @@ from blackstart.observe.hoststate.subjects.containers import DOCKER_RUNS
     ],
 )
 def test_docker_without_systemd_needs_its_socket_and_its_process(
-    tmp_path, monkeypatch, has_systemd, has_socket, process, expected
+    tmp_path, monkeypatch, *, has_systemd, has_socket, process, expected
 ):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "proc/1").mkdir(parents=True)
