@@ -136,15 +136,11 @@ class DeadManTimerDriver:
         here = [action for action in actions if action.on(deadman.host) == deadman.host]
         if not here:
             raise ValueError("a dead-man timer needs at least one undo action for its host")
-        result = self._run(
-            deadman.host,
-            _require_writable() + _arming_script(deadman, here, is_persistent=True),
-            RELOAD_TIMEOUT_S,
-        )
+        script = _require_writable() + _arming_script(deadman, here, is_persistent=True)
+        result = self._run(deadman.host, script, RELOAD_TIMEOUT_S)
         if result.exit_code == READ_ONLY:
-            script = _require_reboot_suffices(here) + _arming_script(
-                deadman, here, is_persistent=False
-            )
+            script = _require_reboot_suffices(here)
+            script += _arming_script(deadman, here, is_persistent=False)
             result = self._run(deadman.host, script, RELOAD_TIMEOUT_S)
         if not result.ok or "armed" not in result.stdout:
             error = result.describe_failure()

@@ -140,10 +140,8 @@ def parse_host_state(host: str, answers: Mapping[str, ScriptSectionOutput]) -> H
     """Parse one host's output into its state; an unreadable fact has an error."""
     reader = FactParser(host, STATE, answers)
     kills = reader.fact("oom_count", read_count)
-    state, failed = (
-        reader.fact("state", _parse_system_state),
-        reader.fact("failed", parse_failed_units),
-    )
+    state = reader.fact("state", _parse_system_state)
+    failed = reader.fact("failed", parse_failed_units)
     if state.value == NO_SYSTEMD:
         failed = Observed(source=state.source, value=())
     return HostFactsWithVotes(
