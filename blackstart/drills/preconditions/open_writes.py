@@ -32,6 +32,10 @@ UNLISTED_BECAUSE = {
     "nfs": "as over NFSv3 (mount the share with NFSv4, or declare a login)",
     "smb": "because smbstatus does not see its SMB server (declare a login)",
 }
+MAYBE_NCONNECT = (
+    "because its extra connections may be NFSv3 instead of `nconnect` (disable NFSv3 on the NAS, "
+    "or move every client to NFSv4 and reboot the NAS, or mount without `nconnect`)"
+)
 
 
 @dataclass(frozen=True)
@@ -110,9 +114,11 @@ class OpenWriteRiskAnalyzer:
             if protocol not in self.outage.protocols or self._host_at(client) is not None:
                 continue
             if machines.machine_at(client) or not self.outage.mounts:
+                uses_nfs4 = protocol == "nfs" and client in self._served.nfs4_clients
+                reason = MAYBE_NCONNECT if uses_nfs4 else UNLISTED_BECAUSE[protocol]
                 yield (
                     f"{self._describe_client(client)} may have files open for writing that "
-                    f"{self.outage.target} cannot list, {UNLISTED_BECAUSE[protocol]}"
+                    f"{self.outage.target} cannot list, {reason}"
                 )
 
     def _risk_on(self, mount: ShareMount, files: list[FileOpenForWriting]) -> str | None:

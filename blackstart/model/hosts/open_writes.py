@@ -84,6 +84,7 @@ class NasWriteActivity(Record):
     ``locks`` are the NFSv3 write locks that lasted for the whole sample. ``nfs_written`` is the
     number of bytes that the kernel's NFS server wrote during it, if that server is running.
     ``unlisted`` has the protocol and address of each client whose open files it may not know.
+    ``nfs4_clients`` has the addresses of the clients that use NFSv4, perhaps beside NFSv3.
     """
 
     files: tuple[NasClientOpenFile, ...] = ()
@@ -92,6 +93,7 @@ class NasWriteActivity(Record):
     exports: tuple[NfsExport, ...] = ()
     nfs_written: int | None = None
     unlisted: tuple[tuple[ShareProtocol, str], ...] = ()
+    nfs4_clients: frozenset[str] = frozenset()
 
 
 class HostShareWrites(Record):

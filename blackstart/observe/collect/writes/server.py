@@ -52,6 +52,7 @@ def sections(query: FileServerQuery) -> Iterator[ScriptSection]:
         )
         yield shell_section("exports", 5, _SHELL("exports"), source="/var/lib/nfs/etab")
         yield shell_section("nfs4", 10, f"{functions}nfs4_opens", source="/proc/fs/nfsd/clients")
+        yield shell_section("versions", 10, _SHELL("versions"), source="/proc/net/rpc/nfsd")
         yield shell_section("paths", 15, functions + search, source="find in the exports")
     if "smb" in query.protocols:
         yield shell_section("samba", 15, _SHELL("samba"), source="smbstatus")
@@ -68,36 +69,64 @@ def parse(outputs: Mapping[str, Sequence[str]]) -> NasWriteActivity:
         *_parse_nfs4_opens(outputs.get("nfs4", ()), paths),
         *parse_smbstatus(outputs.get("samba", ())),
     )
+    nfs4_clients = Counter(
+        address_of_endpoint(line.split('"')[1])
+        for line in outputs.get("nfs4", ())
+        if line.startswith("address: ")
+    )
     return NasWriteActivity(
         files=tuple(file for file in files if CANARY_PREFIX not in file.path),
         locks=tuple(_nfs_file("", lock, "", paths) for lock in sorted(first.locks & last.locks)),
         traffic=tuple(_traffic_between(first, last)),
         exports=tuple(_parse_exports(outputs.get("exports", ()), first, last)),
         nfs_written=written,
-        unlisted=tuple(_unlisted_clients(last, outputs)),
+        unlisted=tuple(_unlisted_clients(last, nfs4_clients, outputs)),
+        nfs4_clients=frozenset(nfs4_clients),
     )
 
 
 def _unlisted_clients(
-    sample: _FileServerCounters, outputs: Mapping[str, Sequence[str]]
+    sample: _FileServerCounters, nfs4_clients: Counter[str], outputs: Mapping[str, Sequence[str]]
 ) -> Iterator[tuple[ShareProtocol, str]]:
     """Yield the clients that have a connection for which the server lists no open files.
 
-    Linux uses one connection for each version of NFS. A client with ``nconnect`` has more, and
-    cannot be told from one that also uses NFSv3.
+    Linux uses one connection for each version of NFS. An NFSv4 client with ``nconnect`` has more,
+    and the server does not say which version each one carries.
     """
     connections = Counter(
         (protocol, address_of_endpoint(endpoint)) for protocol, endpoint in sample.received
     )
-    nfs4_clients = Counter(
-        address_of_endpoint(line.split('"')[1])
-        for line in outputs.get("nfs4", ())
-        if line.startswith("address: ")
-    )
+    is_complete = _is_nfs4_list_complete(outputs)
     for (protocol, client), count in connections.items():
-        is_listed = count <= nfs4_clients[client] if protocol == "nfs" else outputs.get("samba")
+        needed = 1 if is_complete else count
+        is_listed = needed <= nfs4_clients[client] if protocol == "nfs" else outputs.get("samba")
         if not is_listed:
             yield protocol, client
+
+
+def _is_nfs4_list_complete(outputs: Mapping[str, Sequence[str]]) -> bool:
+    """Return whether versions 2 and 3 are each disabled, or unused since the server's boot.
+
+    The kernel rejects the calls of a disabled version (``nfsd_init_request``), and versions cannot
+    change while the server runs. It counts every other call before executing it
+    (``svc_generic_init_request``). Those counters are static: a restart of the server keeps them,
+    and all network namespaces share them, so they can only overstate the use. After a reboot, a
+    client reconnects only to send a call, and the counters are read after the connections.
+
+    Procedure 0 (NULL) is a ping that mounts and monitors send, and touches no file. Any other call
+    counts, because NFSv3 has no OPEN: a client that has only read so far may be about to write.
+
+    None of this covers a server in user space, such as Ganesha, or a client that was skipped.
+    """
+    rows = {name: values for name, *values in filter(None, map(str.split, outputs.get("versions", ())))}
+    if not rows.get("versions") or "user-space" in rows or "skipped" in outputs.get("nfs4", ()):
+        return False
+    # A row of counters begins with their number.
+    return all(
+        set(rows.get(f"proc{version}", ())[2:]) == {"0"}
+        for version in (2, 3)
+        if f"+{version}" in rows["versions"]
+    )
 
 
 @dataclass

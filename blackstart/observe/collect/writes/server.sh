@@ -16,7 +16,7 @@ nfs4_opens() {
         # From Linux 6.9 to 6.10.7, reading the states of an NFSv4.0 client can crash the kernel
         # (CVE-2024-46682). Only its traffic is sampled there.
         case $release:$info in
-        6.9.*'minor version: 0'* | 6.10.[0-7][!0-9]*'minor version: 0'*) continue ;;
+        6.9.*'minor version: 0'* | 6.10.[0-7][!0-9]*'minor version: 0'*) echo skipped; continue ;;
         esac
         printf '%s\n' "$info"
         grep -s 'type: open, access: .w' "${client}states"
@@ -33,6 +33,12 @@ sample() {
     nfs3_locks | sed 's/^/lock /'
 }
 sample; sleep @SAMPLE_S@; sample
+
+#: versions
+sed 's/^/versions /' /proc/fs/nfsd/versions 2>/dev/null
+grep -s '^proc[23] ' /proc/net/rpc/nfsd
+listeners=$(ss -tlnp 'sport = :2049') || exit
+case $listeners in *pid=*) echo user-space ;; esac
 
 #: exports
 [ ! -e /var/lib/nfs/etab ] || sed 's/^/export /' /var/lib/nfs/etab || exit
