@@ -11,16 +11,16 @@ from blackstart import Drill, cut_off_from_nas, default_invariants
 
 
 @pytest.mark.drill(
-    fault="nas-cut-off", serving="mounts", budget="8m", duration="auto", optional=True
+    fault="nas-cut-off", serving="shares", budget="8m", duration="auto", optional=True
 )
 def test_node_loses_its_shares(drill: Drill, node: str) -> None:
-    """A node cut off from the NAS gets its mounts back afterwards, as do its containers."""
+    """After a node was cut off from the NAS, its mounts, containers and pods recover."""
     with drill.fault(cut_off_from_nas(node)):
         drill.recovers(*default_invariants(drill.inventory))
 
 
 @pytest.mark.drill(
-    fault="nas-cut-off", serving="mounts", budget="8m", duration="auto", optional=True
+    fault="nas-cut-off", serving="shares", budget="8m", duration="auto", optional=True
 )
 def test_guest_loses_its_shares(drill: Drill, target_guest: str) -> None:
     """After a guest was cut off from the NAS, its mounts and the services on them recover."""

@@ -51,6 +51,7 @@ _SUBJECTS = {
     "workloads": "guest, and no node without guests",
     "compose": "Docker Compose project",
     "mounts": "network mount",
+    "shares": "network mount, and no consent to nas-cut-off with `pods: true`",
     "nfs": "NFS mount",
     "nas": "NFS mount, no NAS (`role: nas`) with a login, and no SMB server that consents",
     "corosync": "Proxmox VE cluster of two or more nodes",
@@ -72,6 +73,12 @@ def _hosts_without_guests(inventory: Inventory) -> list[str]:
 
 def _nas_clients(inventory: Inventory) -> list[str]:
     return sorted({mount.host for mount in inventory.mounts.values()})
+
+
+def _share_users(inventory: Inventory) -> list[str]:
+    hosts = hosting.running_hosts(inventory)
+    with_pods = (host for host in hosts if hosting.consents_for_pods(inventory, host))
+    return sorted({*_nas_clients(inventory), *with_pods})
 
 
 def _nfs_servers(inventory: Inventory) -> list[str]:
@@ -190,6 +197,7 @@ SERVING: Mapping[str, Callable[[Inventory], list[str]]] = {
     "docker": hosting.docker_hosts,
     "workloads": _hosts_without_guests,
     "mounts": _nas_clients,
+    "shares": _share_users,
     "nfs": _nfs_servers,
     "nas": _file_servers,
     "corosync": _corosync_nodes,

@@ -45,6 +45,7 @@ COMBINED = "combined"
 DHCP_CLIENT_UNIT = "unit"
 NOTICES = "notices"
 ONLY_BY_NAME = "only_by_name"
+POD_SERVERS = "pod_servers"
 POWER_ON_ERRORS = "unwitnessed"
 PREDICTIONS = "foretold"
 REBOOT_COMMAND = "reboot_command"
@@ -192,6 +193,11 @@ class FaultPlan:
     def is_combined(self) -> bool:
         """Whether an outage of file shares lasts while other faults run."""
         return COMBINED in self.parameters
+
+    @property
+    def pod_servers(self) -> frozenset[tuple[str, str]]:
+        """The address and protocol of each file server from which the target's pods are cut off."""
+        return frozenset(map(tuple, self.parameters.get(POD_SERVERS, ())))
 
     @property
     def lease_clients(self) -> tuple[str, ...] | None:

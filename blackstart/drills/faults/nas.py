@@ -68,6 +68,10 @@ class NasFault(HostFault):
         """Return the declared mounts that the fault affects. Raises ``Rejected`` without one."""
         return self._mounts_using(site, "nfs")
 
+    def tested_mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
+        """Return the mounts on which the fault is observed. Raises ``DriverError``."""
+        return self.mounts(site)
+
     def _served_mounts(self, site: SiteDrivers) -> dict[str, NfsMount]:
         declared = mounts_to_probe(site.inventory)
         return {name: mount for name, mount in declared.items() if mount.server == self.target}
@@ -86,7 +90,7 @@ class NasFault(HostFault):
 
     def real_event(self, site: SiteDrivers) -> RealisticFaultCriteria:
         """Require an outage that outlasts the clients' timeouts and a reboot of the server."""
-        mounts = self.mounts(site)
+        mounts = self.tested_mounts(site)
         servers = tuple(dict.fromkeys(mount.server for mount in mounts.values()))
         return RealisticFaultCriteria(tuple(timeout_requirements(site, mounts)), servers=servers)
 
@@ -110,7 +114,7 @@ class NasFault(HostFault):
 
         Raises ``Rejected`` if a mount fails before the fault.
         """
-        mounts = self.mounts(site)
+        mounts = self.tested_mounts(site)
         failures = [
             f"{subject('mount', name)} on {mount.host} {answer.state}: {answer.detail}"
             for name, mount in mounts.items()
@@ -122,13 +126,15 @@ class NasFault(HostFault):
                 f"{'; '.join(failures)}; fix that first"
             )
         prior: dict[str, Any] = {"answering": [subject("mount", name) for name in mounts]}
-        if idle_timeouts := read_idle_timeouts(site, mounts):
+        if idle_timeouts := read_idle_timeouts(site, self.mounts(site)):
             prior[_IDLE_TIMEOUTS] = idle_timeouts
         return prior
 
     def prove_active(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
         """Confirm within 20 s that each client shows the fault, for each protocol."""
-        witnesses = choose_witnesses(self.mounts(site), idle_timeouts_of(plan))
+        witnesses = choose_witnesses(self.tested_mounts(site), idle_timeouts_of(plan))
+        if not witnesses:
+            return FaultConfirmation(False, f"{self.target} has no share mounted any more")
         return self._wait_for_mount_states(site, witnesses, self.expected_states)[0]
 
     def prove_lasting(self, site: SiteDrivers, plan: FaultPlan) -> FaultConfirmation:
@@ -138,12 +144,14 @@ class NasFault(HostFault):
         In those cases, check on the changed host that the fault has not been undone.
         """
         automounts = idle_timeouts_of(plan)
-        witnesses = choose_witnesses(self.mounts(site), automounts)
+        witnesses = choose_witnesses(self.tested_mounts(site), automounts)
         mounts = {name: mount for name, mount in witnesses.items() if name not in automounts}
         shown, states = self._wait_for_mount_states(
             site, mounts, self.expected_states | {MountState.NOT_MOUNTED}
         )
-        if not shown.holds or (MountState.NOT_MOUNTED not in states and mounts == witnesses):
+        if not shown.holds or (
+            MountState.NOT_MOUNTED not in states and mounts and mounts == witnesses
+        ):
             return shown
         in_place = self._confirm_changes(site, plan)
         return shown if in_place.holds and shown.detail else in_place

@@ -43,7 +43,8 @@ class PlannedShareOutage:
     """A planned interruption of shares.
 
     ``mounts`` are the declared mounts that it affects. ``is_long`` says that it may last longer
-    than ``MAX_HARD_WAIT_S``. ``stall_s`` is how long a write may wait.
+    than ``MAX_HARD_WAIT_S``. ``stall_s`` is how long a write may wait. ``pod_servers`` has the
+    address and protocol of each server that the target's pods lose.
     """
 
     scope: ShareScope
@@ -52,6 +53,7 @@ class PlannedShareOutage:
     protocols: frozenset[ShareProtocol]
     is_long: bool
     stall_s: float = 0.0
+    pod_servers: frozenset[tuple[str, str]] = frozenset()
 
 
 @dataclass(frozen=True)
@@ -151,7 +153,7 @@ class OpenWriteRiskAnalyzer:
             servers |= {
                 (str(machines[entry.server].address), entry.protocol) for entry in outage.mounts
             }
-            return (mount.address, mount.protocol) in servers
+            return (mount.address, mount.protocol) in servers | outage.pod_servers
         is_same_server = mount.address in {address for address, _ in servers}
         if not is_same_server and not self._is_server_address(host, mount.address):
             return False

@@ -10,10 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from blackstart.model.outages.subjects import mounts_to_probe
-from blackstart.model.site.hosting import nas_outage_consents, running_hosts
+from blackstart.model.site.hosting import nas_hosts, nas_outage_consents, running_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import appliances
 
+ASSUMED_POD_MOUNT = f"/var/lib/kubelet/pods/{'0' * 32}/volumes/nfs/volume"
+"""The volume that a simulation assumes on a host whose consent has ``pods: true``."""
 _PREFIX = "shares/"
 
 
@@ -25,6 +27,12 @@ def shares_of(host: str) -> str:
 def share_clients(blast_radius: Iterable[str]) -> list[str]:
     """Return the hosts whose undeclared mounts are in a blast radius."""
     return [entry.removeprefix(_PREFIX) for entry in blast_radius if entry.startswith(_PREFIX)]
+
+
+def assumed_pod_server(inventory: Inventory) -> str:
+    """Return the address that serves ``ASSUMED_POD_MOUNT``: the first NAS's, or an example."""
+    machines = inventory.nodes | inventory.guests
+    return next((str(machines[name].address) for name in nas_hosts(inventory)), "203.0.113.1")
 
 
 def assumed_mounts(inventory: Inventory, server: str) -> list[tuple[str, str]]:

@@ -17,7 +17,8 @@ from blackstart.model.site.sections import InventorySection
 from blackstart.model.values.durations import Written
 
 AFTER_RESTART = "after_restart"
-"""The key of a consent that ``extended`` takes besides the names of parameters."""
+PODS = "pods"
+"""The keys of a consent that ``extended`` takes besides the names of parameters."""
 _Percent = Annotated[str, Field(pattern=r"^[0-9]{1,3}%$", examples=["90%"])]
 _PLAIN_WORD = r"(?!(null|true|false|yes|no|on|off|y|n)$)[a-z][\w.@-]*"
 """A name that YAML reads as text without quotes."""
@@ -89,6 +90,9 @@ class Consent(InventorySection):
     after_restart: bool = Field(default=False, exclude_if=not_)
     """Whether a node also renews its lease after a drill has restarted MAAS, DHCP or DNS. Only for
     ``lease-renewal``. A guest with that consent renews its lease even without this key."""
+    pods: bool = Field(default=False, exclude_if=not_)
+    """Whether the fault also cuts off every NFS and SMB volume of the host's Kubernetes pods, which
+    need no entry in ``mounts:``. Only for ``nas-cut-off``."""
 
     @model_validator(mode="after")
     def _check_exclusions(self) -> Self:
@@ -107,7 +111,7 @@ class Consent(InventorySection):
         """Return this consent with the limits raised to the values of these parameters."""
         raised: dict[str, object] = {}
         for name, value in values.items():
-            if name == AFTER_RESTART:
+            if name in (AFTER_RESTART, PODS):
                 raised[name] = True
             elif not parameters.is_at_least(limit := self.limit_of(BY_NAME[name]), value):
                 raised[BY_NAME[name].consent_key] = parameters.strongest([value, limit or value])
@@ -121,8 +125,7 @@ class Consent(InventorySection):
                 keys.append(f"{parameter.consent_key}: {_format_limit(parameter, limit)}")
         if self.exclude_units:
             keys.append(f"exclude_units: {_format_limit(parameters.UNITS, self.exclude_units)}")
-        if self.after_restart:
-            keys.append("after_restart: true")
+        keys += (f"{key}: true" for key in (AFTER_RESTART, PODS) if getattr(self, key))
         if self.reason is not None:
             keys.append(f"reason: {json.dumps(self.reason)}")
         return f"{{{', '.join(keys)}}}"

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from blackstart.model.faults.parameters import BY_NAME, PROTOCOLS, UNITS, Value
 from blackstart.model.faults.table import Kind, Need, faults
+from blackstart.model.site.consent_entry import PODS
 from blackstart.model.site.document import (
     Document,
     InventoryProblem,
@@ -21,7 +22,7 @@ from blackstart.model.site.document import (
     section,
     text,
 )
-from blackstart.model.site.hosting import nas_hosts_without_mounts
+from blackstart.model.site.hosting import consents_for_pods, nas_hosts_without_mounts
 from blackstart.model.site.inventory import Inventory
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
@@ -86,7 +87,10 @@ def _check_limits_fit_fault(document: Document) -> Iterator[InventoryProblem]:
         known = [parameter.consent_key for parameter in row.parameters]
         if UNITS in row.parameters or row.stops_units:
             known.append(_EXCLUDE_UNITS)
-        for key in (*(parameter.consent_key for parameter in BY_NAME.values()), _EXCLUDE_UNITS):
+        if row.needs == "shares":
+            known.append(PODS)
+        limits = (parameter.consent_key for parameter in BY_NAME.values())
+        for key in (*limits, _EXCLUDE_UNITS, PODS):
             if key in section(body, "may_break", fault) and key not in known:
                 remedy = f"remove it; {fault} takes {', '.join(['until', 'reason', *known])}"
                 path: Path = (kind, name, "may_break", fault, key)
@@ -114,7 +118,9 @@ def _serves_a_mount(document: Document, name: str, _: Document) -> bool:
     return "nfs" in _protocols_served_by(document, name)
 
 
-def _mounts_a_share(document: Document, name: str, _: Document) -> bool:
+def _mounts_a_share(document: Document, name: str, body: Document) -> bool:
+    if section(body, "may_break", "nas-cut-off").get(PODS):
+        return name in section(document, "nodes") or guest_has_login(body)
     return name in {text(mount, "host") for _, mount in entries(document, "mounts")}
 
 
@@ -149,7 +155,8 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
     "shares": (
         _mounts_a_share,
         "{fault} applies to a client of a NAS, but '{name}' has no declared mount",
-        "declare a mount in `mounts:` with host: {name}, or remove this consent",
+        "declare a mount in `mounts:` with host: {name}, add `pods: true` if it has a login and "
+        "its pods mount shares, or remove this consent",
     ),
     "compose": (
         _runs_compose,
@@ -166,8 +173,13 @@ _NEEDS: Mapping[Need, tuple[Callable[[Document, str, Document], bool], str, str]
 
 
 def required_values(inventory: Inventory, name: str, fault: str) -> dict[str, Value]:
-    """Return the values without which a consent would be invalid: SMB, for a NAS without NFS."""
+    """Return the values without which a consent would be invalid: SMB, for a NAS without NFS.
+
+    A consent that already covers pods keeps them.
+    """
     row = faults().get(fault)
+    if row is not None and row.needs == "shares" and consents_for_pods(inventory, name):
+        return {PODS: True}
     used = {mount.protocol for mount in inventory.mounts.values() if mount.server == name}
     if row is not None and PROTOCOLS in row.parameters and used == {"smb"}:
         return {PROTOCOLS.name: ("smb",)}

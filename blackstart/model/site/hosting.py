@@ -104,6 +104,11 @@ def nas_outage_consents(inventory: Inventory, host: str) -> list[Consent]:
     return [consent for fault, consent in consents if kind_of(fault).interrupts_shares == "server"]
 
 
+def consents_for_pods(inventory: Inventory, host: str) -> bool:
+    """Return whether a host's consent allows cutting its pods off from their shares."""
+    return any(consent.pods for consent in inventory.may_break(host).values())
+
+
 def _declared_to_run(inventory: Inventory, service: HostService) -> list[str]:
     hosts = inventory.nodes | inventory.guests
     return [name for name, host in hosts.items() if service in host.runs]

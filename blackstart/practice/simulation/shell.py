@@ -34,7 +34,7 @@ from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import FIRED
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.model.faults.steps import FaultStep, UndoStep
-from blackstart.model.hosts.mount_probe import KILLED, MountState
+from blackstart.model.hosts.mount_probe import KILLED, PORTS, MountState
 from blackstart.model.hosts.service_units import (
     COROSYNC_UNITS,
     DHCP_SERVER_UNITS,
@@ -48,6 +48,7 @@ from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     hypervisor_of,
 )
+from blackstart.model.outages.share_clients import ASSUMED_POD_MOUNT, assumed_pod_server
 from blackstart.observe.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
 from blackstart.practice.simulation import compose
 from blackstart.practice.simulation.command_patterns import (
@@ -491,15 +492,20 @@ class SimulatedShell:
         mounts = self.world.inventory.mounts.values()
         path = values["path"]
         mount = next((it for it in mounts if it.host == host and it.path == path), None)
-        if mount is None:
+        if mount is not None:
+            state = self.world.mount_state(mount)
+        elif path == ASSUMED_POD_MOUNT:
+            server = assumed_pod_server(self.world.inventory)
+            is_cut_off = self.world.hosts[host].drops(server, PORTS["nfs"])
+            state = MountState.HANGS if is_cut_off else MountState.ANSWERS
+        else:
             return _stdout_result("ext2/ext3\n")
-        state = self.world.mount_state(mount)
         if state is MountState.HANGS:
             self.world.clock.sleep(float(values["vmid"]))
             return CommandResult(KILLED, "", "")
         if state is MountState.STALE:
             return CommandResult(1, "", f"stat: cannot statfs '{path}': Stale file handle\n")
-        return _stdout_result("nfs\n" if mount.protocol == "nfs" else "smb2\n")
+        return _stdout_result("smb2\n" if mount and mount.protocol == "smb" else "nfs\n")
 
 
 def answer_libvirt_hooks_script(stdin: str) -> CommandResult | None:

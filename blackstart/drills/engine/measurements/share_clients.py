@@ -1,4 +1,4 @@
-"""Require evidence about the clients of a NAS drill that probes no mount."""
+"""Require evidence about the clients of a NAS drill that have no declared mount."""
 
 from __future__ import annotations
 
@@ -17,6 +17,11 @@ NO_EVIDENCE = (
     "depend on a share; declare a login, a service with `host:` that uses the share, or "
     "`k3s.kubeconfig`"
 )
+NO_PODS = (
+    "nas-clients: the drill could not show whether the pods on {client} recover, because it sees "
+    "no ready pod with a volume there; start one, and install Python 3.9 on {client} or declare "
+    "`k3s.kubeconfig`"
+)
 
 
 class ShareClientCoverage(Measurement):
@@ -26,14 +31,17 @@ class ShareClientCoverage(Measurement):
         """Raise ``Refusal`` unless the drill can judge at least one client."""
         inventory = self.site.inventory
         for plan in self.drill.plans:
-            if not is_confirmed_at_server(inventory, plan):
+            if not (plan.pod_servers or is_confirmed_at_server(inventory, plan)):
                 continue
             clients = share_clients(plan.blast_radius)
             if self.site.simulated:
                 self.log.notice(f"the simulation assumes these NAS clients: {', '.join(clients)}")
                 continue
+            baselines = self.drill.hosts.baselines
+            if plan.pod_servers and not _runs_pods_with_volumes(inventory, plan.target, baselines):
+                raise Refusal([NO_PODS.format(client=plan.target)])
             evidence = {
-                client: ", ".join(describe_evidence(inventory, client, self.drill.hosts.baselines))
+                client: ", ".join(describe_evidence(inventory, client, baselines))
                 for client in clients
             }
             if not any(evidence.values()):
@@ -63,6 +71,8 @@ def _runs_pods_with_volumes(
     address = str((inventory.nodes.get(client) or inventory.guests[client]).address)
     for cluster in clusters_in(*baselines.values()):
         nodes = {name for name, node in cluster.nodes.items() if address in node.addresses}
+        if client in baselines and cluster is baselines[client].kubernetes.value:
+            nodes.add(cluster.node)  # its kubelet may use another address than the inventory
         pods = (pod for _, pod in cluster.pods() if pod.node in nodes and pod.is_ready)
         containers = (container for pod in pods for container in pod.containers.values())
         if any("" in container.volumes.values() for container in containers):

@@ -97,7 +97,7 @@ def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> s
     # A twin is read over ssh, so a NAS without a login cannot have one.
     if any(inventory.ssh_of(mount.server) is None for mount in affected_mounts(inventory, plan)):
         return ""
-    if is_confirmed_at_server(inventory, plan):  # its clients may have no login either
+    if is_confirmed_at_server(inventory, plan) or plan.pod_servers:  # the other side may have none
         return ""
     selection = select_scenario(terms.scenario, terms.test)
     arguments = shlex.join(["drill", "--twin", *selection, *plan.strength.options()])
@@ -125,7 +125,9 @@ def _outage_of(request: SafetyGuardContext, scope: ShareScope) -> PlannedShareOu
     protocols = interrupted_protocols(request.site.inventory, plan)
     stall_s = client_stall_s(plan.fault, strength.duration_s)
     is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
-    return PlannedShareOutage(scope, plan.target, mounts, protocols, is_long, stall_s)
+    return PlannedShareOutage(
+        scope, plan.target, mounts, protocols, is_long, stall_s, plan.pod_servers
+    )
 
 
 def _hosts_with_login(inventory: Inventory) -> list[str]:

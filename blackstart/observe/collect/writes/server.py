@@ -118,7 +118,9 @@ def _is_nfs4_list_complete(outputs: Mapping[str, Sequence[str]]) -> bool:
 
     None of this covers a server in user space, such as Ganesha, or a client that was skipped.
     """
-    rows = {name: values for name, *values in filter(None, map(str.split, outputs.get("versions", ())))}
+    rows = {
+        name: values for name, *values in filter(None, map(str.split, outputs.get("versions", ())))
+    }
     if not rows.get("versions") or "user-space" in rows or "skipped" in outputs.get("nfs4", ()):
         return False
     # A row of counters begins with their number.
