@@ -10,6 +10,7 @@ import pytest
 
 from blackstart.drills.engine.client_effects import with_client_effects
 from blackstart.drills.engine.strength import FaultBlockDuration, tune
+from blackstart.drills.faults.base import POD_SERVERS
 from blackstart.drills.faults.nas import unexport_nas_shares
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.model.faults.strength import FaultStrength
@@ -241,6 +242,15 @@ def test_unreadable_client_or_server_is_refused(tmp_path: Path, host: str) -> No
 
 def test_cutting_off_a_client_needs_no_login_on_the_server(tmp_path: Path) -> None:
     assert not is_refused(outage(tmp_path, "nas-cut-off", a2=unavailable()))
+
+
+@pytest.mark.parametrize(("address", "expected"), [("192.0.2.90", True), ("192.0.2.91", False)])
+def test_database_of_a_pod_counts_if_its_server_is_cut_off(tmp_path, address, expected):
+    writes = writing(SOFT, "database", path="/config", address=address)
+    request = outage(tmp_path, "nas-cut-off", a1=observed(writes))
+    plan = replace(request.plan, blast_radius=("shares/a1",))
+    request = replace(request, plan=plan.with_parameters({POD_SERVERS: [["192.0.2.90", "nfs"]]}))
+    assert is_refused(request) == expected
 
 
 def test_twins_are_not_suggested_for_a_nas_without_a_login(tmp_path: Path) -> None:

@@ -26,10 +26,14 @@ from tests.support.sites.inventories import small_site
 HERE = Path(__file__).parent
 LAPTOP = "198.51.100.7, which blackstart cannot read,"
 MOUNT = NfsMount(host="a1", path="/mnt/hard", server="a1", export="/srv/nas/hard")
+ALL_VERSIONS = "versions +3 +4 +4.1 +4.2"
+UNUSED = "proc3 22" + " 0" * 22
+PINGED = "proc3 22 4" + " 0" * 21
+READ = "proc3 22 4 0 0 0 0 0 9" + " 0" * 15
 
 
 def recording(name: str) -> dict[str, Any]:
-    return dict(json.loads((HERE / f"{name}.json").read_text()))
+    return {"versions": [ALL_VERSIONS, READ]} | json.loads((HERE / f"{name}.json").read_text())
 
 
 class Replay:
@@ -137,3 +141,45 @@ def test_client_whose_open_files_the_server_cannot_list_is_a_risk(hidden, mounts
     texts = [*OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes}).unlisted_clients()]
     assert [re.findall("NFSv3|smbstatus", text)[0] for text in texts] == expected
     assert all(text.startswith(LAPTOP) for text in texts)
+
+
+def unlisted_with(versions, nfs4=lambda lines: lines):
+    """Return the refusals for an NFSv4 client that has two connections."""
+    outputs = recording("harmless")
+    outputs |= {"versions": versions, "nfs4": nfs4(outputs["nfs4"])}
+    protocols = frozenset({"nfs"})
+    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery("a1", protocols))
+    outage = PlannedShareOutage("server", "a1", (), protocols, is_long=True)
+    return [*OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes}).unlisted_clients()]
+
+
+@pytest.mark.parametrize(
+    "versions",
+    [[ALL_VERSIONS, UNUSED], [ALL_VERSIONS, PINGED], ["versions -2 -3 +4 +4.1 +4.2", READ]],
+    ids=["unused", "only pinged", "disabled after its use"],
+)
+def test_nconnect_is_no_risk_without_nfs3(versions):
+    assert unlisted_with(versions) == []
+
+
+@pytest.mark.parametrize(
+    "versions",
+    [
+        [ALL_VERSIONS, READ],
+        [ALL_VERSIONS],
+        [UNUSED],
+        ["versions +2 -3 +4", "proc2 18 0 1" + " 0" * 16, UNUSED],
+        [ALL_VERSIONS, UNUSED, "user-space"],
+    ],
+    ids=["used", "no counters", "no versions", "NFSv2", "Ganesha"],
+)
+def test_refusal_names_nconnect_if_nfs3_cannot_be_ruled_out(versions):
+    (text,) = unlisted_with(versions)
+    assert "may be NFSv3 instead of `nconnect` (disable NFSv3 on the NAS" in text
+
+
+@pytest.mark.parametrize(
+    "nfs4", [lambda _: [], lambda lines: [*lines, "skipped"]], ids=["no list", "skipped client"]
+)
+def test_unused_nfs3_does_not_excuse_an_incomplete_nfs4_list(nfs4):
+    assert len(unlisted_with([ALL_VERSIONS, UNUSED], nfs4)) == 1
