@@ -22,7 +22,10 @@ EXEMPT_FILES = (
         f"blackstart/copies/twin/{name}.py"
         for name in ("boot", "shell", "races/holds", "site/catch_up")
     ),
-    *(f"blackstart/drills/faults/{name}.py" for name in ("guest_stop", "lease_renewal", "nas")),
+    *(
+        f"blackstart/drills/faults/{name}.py"
+        for name in ("guest_stop", "lease_renewal", "nas", "nas_cut_off")
+    ),
 )
 CUSTOM_HELPERS = re.compile(r"(?<!def )\b(append_lines|add_drop_in|rebuild_initrd)_command\(")
 HARMLESS = re.compile(
