@@ -225,7 +225,7 @@ class DeadManTimerControl(Protocol):
     def fire(self, deadman: DeadManTimer) -> None:
         """Make a dead-man timer undo its fault now. Raises ``DriverError``."""
 
-    def storage_problems(self, host: str, actions: Sequence[UndoStep]) -> tuple[str, ...]:
+    def storage_problems(self, host: str, actions: Sequence[UndoStep] = ()) -> tuple[str, ...]:
         """Describe why a host could not store a timer for these actions. Raises ``DriverError``."""
 
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:

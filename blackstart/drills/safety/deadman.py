@@ -146,7 +146,7 @@ class DeadManTimerDriver:
             error = result.describe_failure()
             raise Rejected(f"{deadman.host}: the dead-man timer could not be armed: {error}")
 
-    def storage_problems(self, host: str, actions: Sequence[UndoStep]) -> tuple[str, ...]:
+    def storage_problems(self, host: str, actions: Sequence[UndoStep] = ()) -> tuple[str, ...]:
         """Describe why a host could not store a timer for these actions. Raises ``DriverError``."""
         script = SYSTEMD_TEST + _require_writable() + _storage_test(RUN, HOME, UNITS)
         result = self._run(host, script, COMMAND_TIMEOUT_S)

@@ -339,7 +339,7 @@ class SimulatedDeadManTimers:
         if armed := self.world.deadmen.get(deadman.id):
             armed.fired = True
 
-    def storage_problems(self, host: str, actions: Sequence[UndoStep]) -> tuple[str, ...]:
+    def storage_problems(self, host: str, actions: Sequence[UndoStep] = ()) -> tuple[str, ...]:
         return ()
 
     def disarm(self, deadman: DeadManTimer) -> tuple[str, ...]:
