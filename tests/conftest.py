@@ -213,5 +213,6 @@ def _same_on_every_computer() -> Generator[None]:
     """Choose the same probes for every user, and the same timeouts under any load."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: True)
+        patch.setattr("blackstart.observe.probes.icmp.find_silent", lambda *_: frozenset())
         patch.setattr("blackstart.drivers.host_speed.may_adapt_timeouts", lambda: False)
         yield

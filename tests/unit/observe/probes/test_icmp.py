@@ -154,3 +154,27 @@ async def test_full_send_buffer_skips_the_ping_instead_of_reporting_an_outage(
     with pytest.raises(ProbeRequestSkippedError):
         await asking.probe_once()
     await asking.close()
+
+
+CHOOSE_PROBE = """
+from blackstart.connect.wiring import connect
+from blackstart.model.site.inventory import Inventory
+
+nodes = {"pve": {"address": "192.0.2.10"}}
+inventory = Inventory.model_validate({"site": "home", "domain": "home.arpa", "nodes": nodes})
+with connect(inventory) as site:
+    print(site.probes().only_pings)
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("drops_pings", [False, True])
+def test_host_that_drops_pings_is_probed_through_its_login(drops_pings):
+    if run_in_namespace("true").returncode != 0:
+        pytest.skip("no leave to make a network namespace (unshare --net)")
+    script = (
+        "ip address add 192.0.2.10/32 dev lo && "
+        f'echo {drops_pings:d} >/proc/sys/net/ipv4/icmp_echo_ignore_all && exec "$@"'
+    )
+    result = run_in_namespace("sh", "-c", script, "sh", sys.executable, "-c", CHOOSE_PROBE)
+    assert result.stdout.strip() == str(not drops_pings), result.stderr
