@@ -44,6 +44,7 @@ from blackstart.runtime.shipped import (
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation.drill_run import DrillRun
+from blackstart.verify.automation.message import Notification
 from blackstart.verify.automation.notify import drills_directory, notifying_about_drills
 
 TWIN_JOB = "scenarios/test_cold_start.py"
@@ -127,6 +128,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     simulated: bool,
     world: str | None,
     pytest_args: tuple[str, ...],
+    left_out: Notification | None = None,
     **twin_options: Any,
 ) -> None:
     """Inject a fault and measure the recovery.
@@ -205,7 +207,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
     with (
         _publishing(inventory, SiteKind.REAL, pytest_args) as (_, options),
-        notifying_about_drills(inventory, pytest_args) as report_exit_code,
+        notifying_about_drills(inventory, pytest_args, left_out) as report_exit_code,
     ):
         if (
             inventory.rack is None

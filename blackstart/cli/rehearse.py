@@ -21,6 +21,7 @@ from blackstart.cli.options import INVENTORY, json_option, prompt_before_pytest
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
 from blackstart.copies.rehearsal.collect import points_to_restore
+from blackstart.copies.rehearsal.leases import with_leases
 from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch, UnrestorableGuest
 from blackstart.copies.rehearsal.planner import (
     boot_order,
@@ -44,9 +45,8 @@ from blackstart.copies.rehearsal.report import (
     upgrades_document,
 )
 from blackstart.drivers.base import SiteDrivers
-from blackstart.errors import DriverError, Unproven, UsageError
+from blackstart.errors import DriverError, Refusal, Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.outages.boot_graph import BootGraph
 from blackstart.model.repairs.proxmox import force_quorum
@@ -69,7 +69,8 @@ from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.shipped import shipped_argument
 from blackstart.ui.output import console, write_atomically
-from blackstart.verify.automation.notify import DRILLS, list_journal_files
+from blackstart.verify.automation.message import Notification, compose_message
+from blackstart.verify.automation.notify import DRILLS, list_journal_files, send_with_heartbeat
 
 REPORTS = Path("reports")
 SCENARIO, LOST = "scenarios/test_restore.py", "scenarios/test_node_lost.py"
@@ -92,6 +93,12 @@ OWN = "scenarios/test_own_restore.py::test_own_restore[{}]"
 @click.option(
     "--allow-self", is_flag=True, help="Also restore on the machine that runs blackstart."
 )
+@click.option("--unattended", is_flag=True, help="Require three attended passes, and notify.")
+@click.option("--refuse-blockers", is_flag=True, help="Refuse a host with a critical finding.")
+@click.option("--waive", metavar="GUARD=REASON", multiple=True, help="Override one guard.")
+@click.option("--of-schedule", hidden=True)
+@click.option("--outlook", hidden=True)
+@click.option("--outlook-at", hidden=True)
 @json_option("Write the plan, and with --arm the verdict, to this file as JSON.")
 def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     names: tuple[str, ...],
@@ -101,8 +108,9 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     upgrade: bool,
     only_plan: bool,
     arm: str | None,
-    allow_self: bool,
+    waive: tuple[str, ...],
     output: Path | None,
+    **drill_options: str | bool | None,
 ) -> None:
     """Test backups by restoring them beside the running site.
 
@@ -131,10 +139,18 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     not; 2: inventory error; 3: something could not be read. With --plan, 0 means only that the
     rehearsal can run: no backup is restored, so a damaged one goes unnoticed.
     """
-    if only_plan == (arm is not None):
+    outlook, unattended = drill_options["outlook"], drill_options["unattended"]
+    if unattended and (only_plan or upgrade):
+        raise UsageError("--unattended cannot be combined with --plan or --upgrade")
+    if only_plan == (arm is not None) and not outlook:
         raise UsageError("give --plan to see what would be restored, or --arm SITE to do it")
     inventory = load(Path(inventory_file))
-    options = [ALLOW_SELF] * allow_self
+    options = ["--plan"] * only_plan + [f"--waive={waiver}" for waiver in waive]
+    options += [
+        f"--{name.replace('_', '-')}{'' if value is True else f'={value}'}"
+        for name, value in drill_options.items()
+        if value
+    ]
     prompt_before_pytest(inventory)
     if upgrade:
         if lost is not None:
@@ -144,11 +160,14 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     own = tuple(name for name in inventory.restores if everything or name in names)
     guests = tuple(name for name in names if name in inventory.guests or name not in own)
     told: dict[str, Any] = {}
-    whole = None
+    whole = left_out = None
     if guests or lost or not own or (everything and inventory.guests):
-        chosen = _select_guests(inventory, guests, everything, lost)
-        made = _plan_rehearsal(inventory, chosen, lost)
-        whole = made.plan
+        with _notifying_about_errors(inventory) if unattended else nullcontext():
+            chosen = _select_guests(inventory, guests, everything, lost)
+            made = _plan_rehearsal(inventory, chosen, lost)
+        whole, left_out = made.plan, _describe_refusals(inventory, made.plan)
+        if outlook and left_out:
+            raise Refusal([left_out.body])
         print_plan(console(output), whole, inventory, made.taken_at, made.expected)
         told |= plan_as_json(whole, inventory, made.taken_at, made.expected)
     show_restores(console(output), inventory, own)
@@ -159,15 +178,35 @@ def rehearse(  # noqa: PLR0913, PLR0917 - an option each
     if arm is not None and (own or (whole is not None and whole.turns)):
         earlier = list_journal_files(site_path(DRILLS))
         with _to_standard_error() if console(output).stderr else nullcontext():
-            done = _run_as_drills(whole, own, inventory_file, arm, options)
+            done = _run_as_drills(whole, own, inventory_file, arm, options, left_out)
         journals = list_journal_files(site_path(DRILLS)) - earlier
         told |= coverage_document(read_site_drills(journals, inventory.site))
+    elif unattended and left_out is not None:
+        send_with_heartbeat(inventory, left_out)
     if output is not None:
         told |= {**restores_document(inventory, own), "plan_only": only_plan}
         if arm is not None:
             told["verdict"] = _verdict_of(_worst_exit_code(done, planned)).value
         write_atomically(json.dumps(told, indent=2) + "\n", output)
     sys.exit(_worst_exit_code(done, planned))
+
+
+@contextmanager
+def _notifying_about_errors(inventory: Inventory) -> Iterator[None]:
+    """Send a notification if planning fails, because no drill will report that."""
+    try:
+        yield
+    except Exception as error:
+        message = Verdict.UNPROVEN, inventory.site, "the rehearsal could not be planned"
+        send_with_heartbeat(inventory, compose_message(*message, [f"  {error}"]))
+        raise
+
+
+def _describe_refusals(inventory: Inventory, whole: RehearsalPlan) -> Notification | None:
+    """Return the notification about the guests that get no drill, if there are any."""
+    headline = f"cannot rehearse {', '.join(item.guest for item in whole.refused)}"
+    lines = [f"  {item.guest} is not restored: {item.why}; {item.remedy}" for item in whole.refused]
+    return compose_message(whole.verdict, inventory.site, headline, lines) if lines else None
 
 
 def _verdict_of(exit_code: int) -> Verdict:
@@ -264,18 +303,19 @@ def _plan_rehearsal(
         spare = possible_dependencies(graph, chosen)
         ordered = [name for name in boot_order(graph, inventory) if name in chosen | spare]
         points, refused = points_to_restore(inventory, proxmox, archives, ordered)
-    if lost is not None:
-        points, gone = points_surviving_host_loss(points, lost)
-        refused += [*gone, *_quorum_refusals(lost, proxmox, given.facts)]
-    refused = [item for item in refused if item.guest not in spare]
-    ids = free_ids(proxmox, inventory.rehearse.ids_from)
-    free = [
-        room.model_copy(update={"willing": "rehearsal" in inventory.may_break(room.host)})
-        for room in host_capacities(proxmox, inventory.rehearse)
-        if room.host != lost
-    ]
-    made = plan(points, graph, free, ids, capacity_errors(proxmox), spare=spare)
-    turns = tuple(turn.model_copy(update={"lost": lost}) for turn in made.turns)
+        if lost is not None:
+            points, gone = points_surviving_host_loss(points, lost)
+            refused += [*gone, *_quorum_refusals(lost, proxmox, given.facts)]
+        refused = [item for item in refused if item.guest not in spare]
+        ids = free_ids(proxmox, inventory.rehearse.ids_from)
+        free = [
+            room.model_copy(update={"willing": "rehearsal" in inventory.may_break(room.host)})
+            for room in host_capacities(proxmox, inventory.rehearse)
+            if room.host != lost
+        ]
+        made = plan(points, graph, free, ids, capacity_errors(proxmox), spare=spare)
+        turns = tuple(with_leases(turn, site, given.facts) for turn in made.turns)
+    turns = tuple(turn.model_copy(update={"lost": lost}) for turn in turns)
     if upgrade:
         turns = tuple(_with_upgrades(turns, {name: upgrades[name] for name in chosen}, graph))
     whole = RehearsalPlan(turns=turns, refused=(*unread, *refused, *made.refused))
@@ -344,12 +384,13 @@ def _with_upgrades(
         yield turn.model_copy(update={"copies": tuple(copies)})
 
 
-def _run_as_drills(
+def _run_as_drills(  # noqa: PLR0913, PLR0917
     whole: RehearsalPlan | None,
     own: tuple[str, ...],
     inventory_file: str,
     arm: str,
     options: list[str],
+    left_out: Notification | None = None,
 ) -> int:
     """Run each batch and each custom restore as a drill, and return the exit code."""
     # The process id keeps another rehearsal in this directory from overwriting the plan.
@@ -370,6 +411,7 @@ def _run_as_drills(
             extent=None,
             keep=False,
             pytest_args=(*words, *options),
+            left_out=left_out,
         )
     except SystemExit as ended:
         return int(ended.code or 0)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import sys
 from collections.abc import Mapping
 from contextlib import chdir, suppress
@@ -74,6 +75,7 @@ def schedule() -> None:
     metavar="DAY[..DAY]",
     help="Skip the drill on these days, such as 2026-12-24..2027-01-06.",
 )
+@click.option("--rehearse", is_flag=True, help="Run the rehearse command instead of drill.")
 @click.argument("drill_args", nargs=-1, type=click.UNPROCESSED)
 def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     name: str,
@@ -81,13 +83,17 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     calendar: str,
     jitter: str,
     pauses: tuple[str, ...],
+    rehearse: bool,
     drill_args: tuple[str, ...],
 ) -> None:
-    """Schedule a drill. Further arguments are passed to the drill command.
+    """Schedule a drill or a rehearsal. Further arguments are passed to its command.
 
     \b
       blackstart schedule add weekly --inventory inventory/home.yaml --on 'Sat 03:00' -- -k pve1
+      blackstart schedule add backups --inventory home.yaml --on 'Sun 04:00' --rehearse -- web
     """
+    if rehearse and (unfit := {"--plan", "--upgrade"}.intersection(drill_args)):
+        raise UsageError(f"a rehearsal with {min(unfit)} cannot be scheduled")
     if "--simulated" in drill_args:
         raise UsageError(
             "a simulated drill proves nothing about the site and cannot be scheduled; "
@@ -110,6 +116,7 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
             calendar=calendar,
             jitter_s=round(parse_duration(jitter)),
             pauses=tuple(map(SchedulePause.parse, pauses)),
+            command="rehearse" if rehearse else "drill",
             words=drill_args,
             refuses_blockers=True,
         )
@@ -171,6 +178,7 @@ def list_schedules() -> None:
             if triggered := systemd.last_trigger_time(file.name):
                 recorded = outcome_since(stored, triggered)
             about = f"{stored.site}, {stored.calendar}"
+            about += f", rehearse {shlex.join(stored.words)}" * (stored.command == "rehearse")
         except UsageError as error:
             about, active = str(error), False
         if active:

@@ -20,7 +20,7 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
+from blackstart.drills.faults.base import PLAN, RESTORED_GUESTS, FaultPlan, FaultReversibility
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.journal import read
@@ -42,6 +42,8 @@ from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
 from blackstart.plugin.latest_refusal import read_latest_refusals
+from blackstart.plugin.old_fixtures import current_parameters
+from blackstart.plugin.scenarios import FIXTURE as BATCH_FIXTURE
 from blackstart.plugin.targets import lacks_target, target_of
 from blackstart.runtime.redaction import mask_record
 
@@ -135,7 +137,11 @@ def _run_guards(
         blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
         terms = replace(terms, blockers=blockers, refuse_blockers=True)
     names = DATED_GUARDS | PERSISTENT_GUARDS | INVENTORY_GUARDS
-    if (plan := _recorded_plan(site.inventory, terms)) is not None:
+    if batch := current_parameters(item).get(BATCH_FIXTURE):
+        plan = FaultPlan(fault, batch.host, FaultReversibility.REVERSIBLE, (), ())
+        plan = plan.with_parameters({RESTORED_GUESTS: [copy.point.guest for copy in batch.copies]})
+    elif (recorded := _recorded_plan(site.inventory, terms)) is not None:
+        plan = recorded
         names |= {"witness"}
     else:
         plan = FaultPlan(fault, target_of(item), FaultReversibility.SELF_HEALING, (), ())

@@ -4,6 +4,7 @@ Entry points: ``planner`` assigns each guest to a ``RestoreBatch``; ``faults.reh
 
 - ``collect``: find each guest's newest backup. ``model`` has the plan, and ``report`` prints it.
 - ``steps``, ``undo``: the commands that isolate, restore, start and destroy the copies.
+- ``leases``: plan the DHCP leases of the copies.
 - ``copy_options``: the configuration options that a copy may keep.
 - ``copy_inspection``: read ``copy_facts`` from the running copies. ``invariants`` judges them.
 - ``copy_state``: compare a copy with its original. ``backup_losses`` judges the differences.

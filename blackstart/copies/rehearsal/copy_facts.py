@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit
 
 from blackstart.copies.rehearsal.copy_options import MAY_BE_NEEDED
+from blackstart.copies.rehearsal.leases import dhcp_server_guests
 from blackstart.copies.rehearsal.model import PlannedGuestCopy, RestoreBatch
 from blackstart.copies.rehearsal.steps import NOT_STARTED
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
@@ -292,13 +293,12 @@ def explain_by_isolation(
     if copy.without:
         return f"the guest needs {', '.join(copy.without)}, which was not restored with it"
     own = (facts.interfaces.value or {}).get(inventory.guests[copy.point.guest].mac)
-    giving = {server.guest for server in inventory.dhcp.values()}
-    if inventory.maas is not None:
-        giving.add(inventory.maas.guest)
+    giving = dhcp_server_guests(inventory)
     there = {it.point.guest for it in turn.copies}
     if own is None or not all(it.startswith("169.254.") for it in own) or giving & there:
         return None
-    named = sorted(filter(None, giving))
-    if named:
-        return f"if the guest uses DHCP, rehearse {' or '.join(named)} together with it"
-    return "if the guest uses DHCP, its copy gets no lease: the DHCP server is not a declared guest"
+    if copy.leases:
+        return "the copy did not take the DHCP lease that the rehearsal offered"
+    if giving:
+        return f"if the guest uses DHCP, rehearse {' or '.join(sorted(giving))} together with it"
+    return "the rehearsal has no DHCP lease for this address"

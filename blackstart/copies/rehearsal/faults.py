@@ -18,7 +18,7 @@ from blackstart.copies.rehearsal.steps import (
     StartRestoredGuestStep,
     failure_log_command,
 )
-from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
+from blackstart.drills.faults.base import RESTORED_GUESTS, FaultConfirmation, FaultPlan
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, LOOK_TIMEOUT_S, HostFault
 from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
@@ -61,8 +61,13 @@ class RestoreRehearsalFault(HostFault):
         """Return the steps: create the network, restore every copy, then start every copy."""
         bridge = self.bridge
         ids = tuple(copy.vmid for copy in self.batch.copies)
+        leases = {
+            f"{'tap' if copy.tool == 'qm' else 'veth'}{copy.vmid}i{key.removeprefix('net')}": lease
+            for copy in self.batch.copies
+            for key, lease in copy.leases.items()
+        }
         restored: list[FaultStep] = [
-            IsolateNetworkStep(bridge=bridge, copies=ids, mtu=self.batch.mtu)
+            IsolateNetworkStep(bridge=bridge, copies=ids, mtu=self.batch.mtu, leases=leases)
         ]
         started: list[FaultStep] = []
         for copy in self.batch.copies:
@@ -89,6 +94,10 @@ class RestoreRehearsalFault(HostFault):
                 )
             )
         return (*restored, *started)
+
+    def plan(self, site: SiteDrivers) -> FaultPlan:
+        """Return the plan, with the names of the guests for the guards."""
+        return super().plan(site).with_parameters({RESTORED_GUESTS: [*self.restored_guests]})
 
     def blast_radius(self, site: SiteDrivers) -> tuple[str, ...]:
         """Return nothing, because a rehearsal must not affect the running site."""

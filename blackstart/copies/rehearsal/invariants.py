@@ -20,6 +20,7 @@ from blackstart.copies.rehearsal.upgrade_model import JUDGEMENT, RestoredGuestUp
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import TargetFindingCollector, nothing_to_judge
 from blackstart.model.hosts.stopped_boot import find_boot_stop_line, waits_for_login
+from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.results.host_comparison import COPY_OF, HostStateDiff
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.snapshots.facts import ABSENT
@@ -41,7 +42,7 @@ class RestoreHealthInvariant:
 
     batch: RestoreBatch
     facts: Mapping[str, RestoredGuestFacts]
-    name: str = "copies-well"
+    name: str = RESTORE_JUDGEMENT
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Return one judgement for each copy."""

@@ -162,6 +162,15 @@ class HostRestoreCapacity(Record):
     willing: bool = True
 
 
+class RestoredGuestLease(Record):
+    """The DHCP lease for one NIC of a copy; ``address`` includes the prefix length."""
+
+    mac: str
+    address: str
+    router: str | None = None
+    name_servers: tuple[str, ...] = ()
+
+
 class PlannedGuestCopy(Record):
     """A planned copy of a guest, to be restored from its backup under the id ``vmid``.
 
@@ -170,6 +179,7 @@ class PlannedGuestCopy(Record):
     - ``upgrade``: what to install once it runs.
     - ``needs``: the earlier copies of the batch that it waits for; set only if any copy is
       upgraded.
+    - ``leases``: what its NICs get if they use DHCP, by their keys in the configuration.
     """
 
     point: RestorePoint
@@ -179,6 +189,7 @@ class PlannedGuestCopy(Record):
     needed_by: tuple[str, ...] = ()
     upgrade: PendingGuestUpgrade | None = Field(default=None, repr=False)
     needs: tuple[str, ...] = ()
+    leases: dict[str, RestoredGuestLease] = Field(default_factory=dict, repr=False)
 
     @property
     def tool(self) -> CopyTool:

@@ -49,6 +49,7 @@ def plan_as_json(
                     copy.point.model_dump(mode="json", exclude={"readers"})
                     | {"copy": copy.vmid, "store": copy.store, "without": copy.without}
                     | {"rpo": inventory.rpo_of(copy.point.guest), "needed_by": copy.needed_by}
+                    | copy.model_dump(mode="json", include={"leases"})
                     for copy in turn.copies
                 ],
             }
@@ -119,7 +120,7 @@ def plan_lines(
         for copy in turn.copies:
             yield "", f"  {_format_copy(copy)}", ""
             yield "", f"    {_format_backup(copy, inventory, now)}", ""
-            for remark in _copy_remarks(copy):
+            for remark in _copy_remarks(copy, inventory):
                 yield "", f"    {remark}", ""
         if expected:
             yield from _forecast_lines(expected[number - 1])
@@ -154,11 +155,16 @@ def _format_backup(copy: PlannedGuestCopy, inventory: Inventory, now: float) -> 
     return f"from {copy.point.archive}, {old}{late}"
 
 
-def _copy_remarks(copy: PlannedGuestCopy) -> Iterator[str]:
+def _copy_remarks(copy: PlannedGuestCopy, inventory: Inventory) -> Iterator[str]:
     if copy.needed_by:
         yield f"included as a dependency of {', '.join(copy.needed_by)}"
     if copy.point.left_out:
         yield f"removed from the copy's configuration: {', '.join(copy.point.left_out)}"
+    for key, lease in copy.leases.items():
+        router = f"the router {lease.router}" if lease.router else "no router"
+        yield f"if {key} uses DHCP, the rehearsal gives it {lease.address} and {router}"
+    if inventory.guests[copy.point.guest].address.version == 6:
+        yield "gets no address from the site's DHCPv6 server or router; only a static one can pass"
     if copy.without:
         yield (
             f"depends on {', '.join(copy.without)}, which this batch does not include among "

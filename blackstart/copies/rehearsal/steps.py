@@ -8,11 +8,16 @@ are marked when they enter a bridge; the host's interfaces record and drop all m
 
 from __future__ import annotations
 
+import inspect
+import json
+import shlex
+from operator import not_
 from typing import Annotated, Literal
 
 from pydantic import Field
 
 from blackstart.copies.rehearsal.copy_options import DISKS, READ_ONLY_MEDIUM, allowed_lines_pattern
+from blackstart.copies.rehearsal.model import RestoredGuestLease
 from blackstart.copies.rehearsal.undo import (
     CLAIMS,
     DIRECTORIES,
@@ -25,6 +30,7 @@ from blackstart.copies.rehearsal.undo import (
     has_mark_test,
     is_our_copy_test,
 )
+from blackstart.linux import dhcp_server
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hypervisors.guest_tools import Vmid
 
@@ -57,13 +63,14 @@ class IsolateNetworkStep(FaultStep):
     """Create a bridge without an uplink, with which the host itself cannot exchange frames.
 
     ``copies`` are the guest ids that may use it. pct(1) refuses a NIC whose MTU is above the
-    bridge's ``mtu``.
+    bridge's ``mtu``. If there are ``leases``, keyed by bridge port, a DHCP server offers them.
     """
 
     kind: Literal["isolate-network"] = "isolate-network"
     bridge: OwnBridge
     copies: Annotated[tuple[Vmid, ...], Field(min_length=1)]
     mtu: Annotated[int, Field(ge=69, le=65535)] | None = None
+    leases: dict[str, RestoredGuestLease] = Field(default_factory=dict, exclude_if=not_)
 
     @property
     def _undo_step(self) -> RemoveIsolatedBridgeStep:
@@ -107,7 +114,16 @@ class IsolateNetworkStep(FaultStep):
             f"ip link add name {self.bridge}{first} type bridge && "
             f"{{ echo 'table bridge {table} {{ {marking} }}'; "
             f"echo 'table netdev {table} {{ {hooks} {capture}'; {_WAYS_OUT}; echo '}}'; }} | "
-            f"nft -f - && ip link set dev {self.bridge}{mtu} up"
+            f"nft -f - && ip link set dev {self.bridge}{mtu} up{self._dhcp_server_command()}"
+        )
+
+    def _dhcp_server_command(self) -> str:
+        leases = json.dumps({port: lease.model_dump() for port, lease in self.leases.items()})
+        server = ["python3", "-BISc", inspect.getsource(dhcp_server), self.bridge, leases]
+        return bool(self.leases) * (
+            f" && systemd-run --quiet --collect --unit={self._undo_step.table} --uid=nobody "
+            "--property=AmbientCapabilities=CAP_NET_RAW --description='DHCP for restored copies' "
+            + shlex.join(server)
         )
 
     def undo(self) -> tuple[RemoveIsolatedBridgeStep, ...]:

@@ -125,7 +125,7 @@ class DestroyRestoredGuestStep(UndoStep):
 
 
 class RemoveIsolatedBridgeStep(UndoStep):
-    """Remove the copies' bridge, and the nftables tables that isolated it from the host."""
+    """Remove the copies' bridge, the nftables tables that isolated it, and its DHCP server."""
 
     kind: Literal["remove-network"] = "remove-network"
     bridge: OwnBridge
@@ -133,7 +133,7 @@ class RemoveIsolatedBridgeStep(UndoStep):
     @property
     def table(self) -> str:
         """Return the name of the bridge's nftables tables, in the families ``netdev`` and
-        ``bridge``.
+        ``bridge``, and of its DHCP server's unit.
         """
         return f"blackstart_{self.bridge}"
 
@@ -142,11 +142,13 @@ class RemoveIsolatedBridgeStep(UndoStep):
         tables = "; ".join(
             f"nft delete table {family} {self.table} 2>/dev/null" for family in ("bridge", "netdev")
         )
-        return f"ip link delete {self.bridge} type bridge 2>/dev/null; {tables}; true"
+        stop = f"systemctl stop {self.table}.service 2>/dev/null"
+        return f"ip link delete {self.bridge} type bridge 2>/dev/null; {tables}; {stop}; true"
 
     def proof(self) -> str:
-        """Return a shell test that succeeds if nft works and the bridge and tables are gone."""
+        """Return a shell test that succeeds if nft works and all of these are gone."""
         return (
             f"! [ -e /sys/class/net/{self.bridge} ] && tables=$(nft list tables) && "
+            f"! systemctl is-active --quiet {self.table}.service 2>/dev/null && "
             f"case $tables in *{self.table}*) false ;; esac"
         )

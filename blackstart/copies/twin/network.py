@@ -27,6 +27,7 @@ from blackstart.copies.twin.host import HostHardwareProfile
 from blackstart.copies.twin.link import count_unanswered
 from blackstart.copies.twin.packets import ARP, BROADCAST, ICMP, ICMPV6, TCP, UDP, IpPacket
 from blackstart.copies.twin.segments import NetworkSegment, NicVlan
+from blackstart.linux.dhcp_server import dhcp_reply
 
 MAC = bytes.fromhex("02b1ac57a271")
 """Of the gateway and of this computer, on every segment."""
@@ -316,7 +317,7 @@ class UserspaceNetwork:
             server = ip_address(segment.router).packed if segment.router else self._client_for(own)
             dns = [it for it in self._host.name_servers if "." in it and not it.startswith("127.")]
             terms = (segment.lease, server, segment.router, dns)
-            if answer := packets.dhcp_reply(request, *terms, search=self._host.search_domains):
+            if answer := dhcp_reply(request, *terms, search=self._host.search_domains):
                 packet = IpPacket(server, b"\xff" * 4, UDP, packets.udp(67, 68, answer))
                 self._send(wire, BROADCAST, packet.kind, bytes(packet))
                 self.leased = True

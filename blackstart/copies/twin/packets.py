@@ -3,17 +3,11 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, ip_address
 
 IPV4, ARP, VLAN, IPV6 = 0x0800, 0x0806, 0x8100, 0x86DD
 ICMP, TCP, UDP, ICMPV6 = 1, 6, 17, 58
 BROADCAST = b"\xff" * 6
-_DHCP_COOKIE = bytes.fromhex("63825363")
-_DHCP_REPLIES = {1: 2, 3: 5}  # an offer for a discover, an acknowledgement for a request
-_DHCP_REQUEST, _DHCP_NAK = 3, 6
-_LEASE_S = 86400
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,46 +77,3 @@ def arp(operation: int, mac: bytes, address: bytes, target_mac: bytes, target: b
 def udp(source_port: int, port: int, data: bytes) -> bytes:
     """Build a UDP datagram."""
     return struct.pack(">HHHH", source_port, port, 8 + len(data), 0) + data
-
-
-def dhcp_reply(  # noqa: PLR0913
-    request: bytes,
-    lease: IPv4Interface,
-    server: bytes,
-    router: str | None,
-    dns: Sequence[str],
-    *,
-    search: Sequence[str] = (),
-) -> bytes | None:
-    """Answer a DHCP message with this lease (RFC 2131); ``None`` if it needs no answer."""
-    asked, at = {}, 240
-    while at + 1 < len(request) and request[at] != 255:
-        if request[at]:
-            asked[request[at]] = request[at + 2 : at + 2 + request[at + 1]]
-        at += 2 + request[at + 1] if request[at] else 1
-    kind = int.from_bytes(asked.get(53, b""))
-    if request[236:240] != _DHCP_COOKIE or kind not in _DHCP_REPLIES:
-        return None
-    refused = kind == _DHCP_REQUEST and asked.get(50, lease.ip.packed) != lease.ip.packed
-    options = {53: bytes([_DHCP_NAK if refused else _DHCP_REPLIES[kind]]), 54: server}
-    if not refused:
-        options |= {51: _LEASE_S.to_bytes(4), 1: lease.netmask.packed}
-        options[3] = ip_address(router).packed if router else b""
-        options[6] = b"".join(ip_address(address).packed for address in dns[:8])
-        options[15] = "".join(search[:1]).encode()
-        options[119] = _encode_domains(search)
-    offered = bytes(4) if refused else lease.ip.packed
-    head = b"\2\1\6\0" + request[4:16] + offered + bytes(8) + request[28:44] + bytes(192)
-    body = b"".join(bytes([code, len(value)]) + value for code, value in options.items() if value)
-    return (head + _DHCP_COOKIE + body + b"\xff").ljust(300, b"\0")
-
-
-def _encode_domains(domains: Sequence[str]) -> bytes:
-    """Encode as many search domains as fit into one DHCP option (RFC 3397)."""
-    option = b""
-    for domain in domains:
-        labels = (*domain.encode().split(b"."), b"")
-        encoded = b"".join(bytes([len(label)]) + label for label in labels)
-        if len(option + encoded) <= 255:
-            option += encoded
-    return option

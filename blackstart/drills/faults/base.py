@@ -49,6 +49,7 @@ POD_SERVERS = "pod_servers"
 POWER_ON_ERRORS = "unwitnessed"
 PREDICTIONS = "foretold"
 REBOOT_COMMAND = "reboot_command"
+RESTORED_GUESTS = "restored_guests"
 SERVED_PROTOCOLS = "serves"
 SERVICE = "service"
 SWITCHES = "switches"
@@ -218,6 +219,11 @@ class FaultPlan:
     def reboot_command_hash(self) -> str | None:
         """The hash of the owner's command that reboots the target, if the fault runs one."""
         return self.parameters.get(REBOOT_COMMAND)
+
+    @property
+    def restored_guests(self) -> tuple[str, ...]:
+        """The guests whose backups a rehearsal restores."""
+        return tuple(self.parameters.get(RESTORED_GUESTS, ()))
 
     @property
     def back_on_by(self) -> Mapping[str, BackOn]:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from blackstart.model.values.observed import Record
 from blackstart.runtime.shipped import shipped_scenarios
+
+REHEARSALS = {"test_restore": (), "test_upgrade": ("--upgrade",), "test_node_lost": ("--lost",)}
+"""The scenarios that only ``blackstart rehearse`` can run, and its options for each."""
 
 
 class ScenarioId(Record):
@@ -65,6 +68,15 @@ def select_scenario(scenario: str, test: str) -> list[str]:
             return [os.path.relpath(path) + separator + function]
     # A shipped scenario has no file in the user's directory, so it is selected by name.
     return [scenario] if "::" in scenario.partition("[")[0] else ["-k", scenario]
+
+
+def retest_arguments(scenario: str, test: str, guests: Sequence[str]) -> list[str]:
+    """Return the command and arguments that run a scenario again, or a rehearsal of ``guests``."""
+    options = REHEARSALS.get(function_of(scenario))
+    if options is None:
+        return ["drill", *select_scenario(scenario, test)]
+    lost = [scenario.partition("[")[2].rpartition("-")[0]] * ("--lost" in options)
+    return ["rehearse", *options, *(lost or guests or ["--all"])]
 
 
 def function_of(scenario: str) -> str:

@@ -16,9 +16,10 @@ from textwrap import shorten
 from rich.console import Console
 
 from blackstart.drills.safety.options import DrillObserver, ProgressMessage, ProgressMessageKind
-from blackstart.drills.safety.scenario_id import select_scenario
+from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
+from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results import offline
 from blackstart.model.results.host_comparison import COPY_OF
@@ -429,12 +430,13 @@ def _next_step(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return step_after_plan(None if on_rack else summary.site)
     if summary.verdict is Verdict.PASS:
         return blackstart_command("report --open-hint")
-    selection = select_scenario(summary.scenario, summary.test)
+    guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
+    selection = retest_arguments(summary.scenario, summary.test, guests)
     arming = () if on_rack else ("--arm", summary.site)
     waived = recorded.begin_entry.data.get("waived", {})
     waivers = (word for pair in waived.items() for word in ("--waive", "=".join(pair)))
     arguments = shlex.join([*selection, *summary.strength.options(), *waivers, *arming])
-    return f"{blackstart_command(f'drill {arguments}')}  # retest after the repair"
+    return f"{blackstart_command(arguments)}  # retest after the repair"
 
 
 def _next_step_after_copy(summary: DrillSummary) -> str:

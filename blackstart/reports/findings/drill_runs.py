@@ -13,7 +13,7 @@ from pathlib import Path
 from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.scenario_id import function_of
+from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
 from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
@@ -40,8 +40,6 @@ from blackstart.reports.findings.tracked_finding import (
     id_of,
 )
 
-REHEARSALS = {"test_restore": "rehearse", "test_upgrade": "rehearse --upgrade"}
-"""The command that runs each scenario which is not a drill."""
 _INCIDENTAL = (NOTICES, PREDICTIONS, AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY)
 """The parameters of a plan that do not make it another fault."""
 _RENUMBERED = frozenset({"boot-order-as-predicted"})

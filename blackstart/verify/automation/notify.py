@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
@@ -17,7 +17,7 @@ from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
-from blackstart.model.results.verdict import Verdict
+from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
@@ -51,12 +51,12 @@ class NotificationResult:
 
 @contextmanager
 def notifying_about_drills(
-    inventory: Inventory, pytest_args: Sequence[str]
+    inventory: Inventory, pytest_args: Sequence[str], left_out: Notification | None = None
 ) -> Iterator[Callable[[int], None]]:
     """Send one notification about the drills that ran in the block, even if it is interrupted.
 
     Nothing is sent without ``--unattended``, or with ``--twin`` or ``--no-report``. Pass pytest's
-    exit code to the function that this yields.
+    exit code to the function that this yields. ``left_out`` reports what got no drill.
     """
     exit_codes: list[int] = []
     is_excluded = "--twin" in pytest_args or "--no-report" in pytest_args
@@ -68,11 +68,15 @@ def notifying_about_drills(
     try:
         yield exit_codes.append
     finally:
-        notify_about_drills(inventory, drills, before, exit_codes[0] if exit_codes else None)
+        notify_about_drills(inventory, drills, before, next(iter(exit_codes), None), left_out)
 
 
 def notify_about_drills(
-    inventory: Inventory, drills: Path, earlier_journals: frozenset[Path], exit_code: int | None
+    inventory: Inventory,
+    drills: Path,
+    earlier_journals: frozenset[Path],
+    exit_code: int | None,
+    left_out: Notification | None = None,
 ) -> None:
     """Send one notification about the new drills, if the inventory has ``notify:``.
 
@@ -87,6 +91,10 @@ def notify_about_drills(
         headline = "the drills passed, but a test or fixture without a drill failed"
         lines = summary.body.splitlines()
         summary = compose_message(Verdict.FAIL, inventory.site, headline, lines)
+    if left_out is not None:
+        is_worse = worst([summary.verdict, left_out.verdict]) is not summary.verdict
+        first, second = (left_out, summary) if is_worse else (summary, left_out)
+        summary = replace(first, body=f"{first.body}\n{second.body}")
     sent_at = datetime.now(UTC)
     _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 

@@ -14,7 +14,7 @@ import sys
 from collections.abc import Iterator
 from datetime import date
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
@@ -72,7 +72,8 @@ class DrillSchedule(BaseModel):
     Attributes:
         directory: The working directory, in which the drill writes its reports.
         calendar: A calendar expression of systemd.time(7).
-        words: Further arguments for ``blackstart drill``.
+        command: The command that runs the drills. Only ``rehearse`` is stored.
+        words: Further arguments for that command.
         refuses_blockers: Whether a known NO-GO refuses the drill; older schedules only warn.
     """
 
@@ -85,6 +86,7 @@ class DrillSchedule(BaseModel):
     calendar: SingleLine
     jitter_s: Annotated[int, Field(ge=0, le=86400)] = 0
     pauses: tuple[SchedulePause, ...] = ()
+    command: Literal["drill", "rehearse"] = Field("drill", exclude_if=lambda name: name == "drill")
     words: tuple[SingleLine, ...] = ()
     refuses_blockers: bool = False
 
@@ -96,7 +98,8 @@ class DrillSchedule(BaseModel):
         """Return the command line that runs the drill."""
         options = [f"--inventory={self.inventory}", f"--arm={self.site}", *self.words]
         options += ["--refuse-blockers"] * (self.refuses_blockers and unattended)
-        return [python, "-P", "-m", "blackstart", "drill", *options, *["--unattended"] * unattended]
+        options += ["--unattended"] * unattended
+        return [python, "-P", "-m", "blackstart", self.command, *options]
 
     def own_command(self, python: str, *, unattended: bool = True) -> list[str]:
         """Return ``drill_command`` for an installed schedule, whose refusals can then name it."""

@@ -13,7 +13,7 @@ from blackstart.drills.safety.open_faults import (
     find_open_faults,
     open_faults_of_other_sites,
 )
-from blackstart.drills.safety.scenario_id import function_of, select_scenario
+from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
@@ -23,7 +23,6 @@ from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, Fin
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ages import format_age
-from blackstart.reports.findings.drill_runs import REHEARSALS
 from blackstart.reports.findings.tracked_finding import (
     NEWLY_HIDDEN,
     ON_TWINS,
@@ -109,12 +108,11 @@ def next_steps(
         method = "a drill" + ON_TWINS * item.is_of_twins
         where = "--twin" if item.is_of_twins else f"--arm {inventory.site}"
         scenario = item.source.removesuffix(ON_TWINS)
-        selection = select_scenario(scenario, item.custom_test)
+        guests = [item.target] * (item.target in inventory.guests)
+        command, *selection = retest_arguments(scenario, item.custom_test, guests)
         again = blackstart_command(
-            f"drill {where} {shlex.join([*selection, *item.details.options])}"
+            f"{command} {where} {shlex.join([*selection, *item.details.options])}"
         )
-        if function_of(scenario) in REHEARSALS:
-            again = blackstart_command(f"{REHEARSALS[function_of(scenario)]} {where}")
     elif item.results[0].is_of_twin:
         twin = "--twin --races" if item.claim == RACES else "--twin"
         method, again = "a twin", blackstart_command(f"verify {twin} --before reboot:{item.target}")

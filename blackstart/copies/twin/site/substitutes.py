@@ -16,10 +16,10 @@ import dns.rcode
 import dns.rdatatype
 import dns.rrset
 
-from blackstart.copies.twin import packets
 from blackstart.copies.twin.site.inventory import addresses_of
 from blackstart.copies.twin.site.lans import Ip
 from blackstart.copies.twin.site.layout import DhcpOffer, TwinNetworkLayout
+from blackstart.linux.dhcp_server import dhcp_reply
 from blackstart.model.site.inventory import Inventory
 
 _RECORD_TYPES = {4: dns.rdatatype.A, 6: dns.rdatatype.AAAA}
@@ -66,7 +66,7 @@ def _answer_dhcp(leases: Mapping[str, DhcpOffer], identity: Ip, server: socket.s
     request = server.recv(4096)
     if lease := leases.get(request[28:34].hex(":")):
         terms = (lease.address, identity.packed, lease.router, lease.name_servers)
-        if reply := packets.dhcp_reply(request, *terms):
+        if reply := dhcp_reply(request, *terms):
             renewing = any(request[12:16])
             to = str(ip_address(request[12:16])) if renewing else "255.255.255.255"
             server.sendto(reply, (to, 68))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from blackstart.drills.faults.base import REBOOT_COMMAND, FaultPlan
+from blackstart.drills.faults.base import REBOOT_COMMAND, RESTORED_GUESTS, FaultPlan
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -22,7 +22,7 @@ from blackstart.drills.safety.journal import (
     recorded_verdict,
 )
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.scenario_id import ScenarioId
+from blackstart.drills.safety.scenario_id import ScenarioId, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import STEP, FaultStrength
 from blackstart.model.results import multi_drill
@@ -52,8 +52,10 @@ class PassedAttendedRunsGuard:
             return SafetyGuardApproval(WATCHED if terms.watched else UNWATCHED)
         site = request.site.inventory.site
         strength = request.plan.strength.model_copy(update={"from_inside": runs_inside(request)})
-        passed = count_watched_passes(
-            terms.drills, site, terms.scenario, strength, terms.test_id, plan=request.plan
+        drill = terms.drills, site, terms.scenario, strength, terms.test_id
+        passed, guest = min(
+            (count_watched_passes(*drill, plan=request.plan, guest=guest), guest)
+            for guest in request.plan.restored_guests or [""]
         )
         if passed >= NEEDED:
             return SafetyGuardApproval(
@@ -61,6 +63,7 @@ class PassedAttendedRunsGuard:
             )
         values = f" with at least {strength.describe()}" if strength.values else ""
         values += " from inside" * (strength.from_inside and not strength.values)
+        values += f" with the guest {guest}" * bool(guest)
         if request.plan.reboot_command_hash is not None:
             values += " with the present `reboot_command`"
         if terms.schedule:
@@ -83,15 +86,18 @@ def count_watched_passes(  # noqa: PLR0913
     test_id: str = "",
     *,
     plan: FaultPlan | None = None,
+    guest: str = "",
 ) -> int:
     """Count the passes of a scenario while a person watched, up to ``NEEDED``.
 
     A test with several drills counts once. A pass does not count if it was below ``strength``, used
     another reboot command than ``plan``, or has a damaged journal. Passes from inside and from
     outside do not count for each other. Raises ``JournalError`` if the directory cannot be read.
+
+    A rehearsal's batches vary, so any batch counts that has restored ``guest`` on the same host.
     """
     passes: set[str] = set()
-    for journal, begin in journals_of_scenario(drills, site, scenario, test_id):
+    for journal, begin in journals_of_scenario(drills, site, scenario, test_id, bool(guest)):
         if len(passes) == NEEDED:
             break
         if begin.get("unattended") or begin.get("unwatched"):
@@ -100,7 +106,10 @@ def count_watched_passes(  # noqa: PLR0913
             reading = read(journal)
         except JournalError:
             continue
-        if plan is not None and _recorded_command_hash(reading, plan) != plan.reboot_command_hash:
+        parameters = _recorded_parameters(reading, plan) if plan else {}
+        if plan is not None and parameters.get(REBOOT_COMMAND) != plan.reboot_command_hash:
+            continue
+        if guest and guest not in parameters.get(RESTORED_GUESTS, ()):
             continue
         values, test = (
             steps[-1].data if (steps := reading.of(step)) else {}
@@ -113,17 +122,17 @@ def count_watched_passes(  # noqa: PLR0913
     return len(passes)
 
 
-def _recorded_command_hash(reading: ParsedDrillJournal, plan: FaultPlan) -> object:
-    """Return the hash of the reboot command that a journal has for a plan's fault and target."""
+def _recorded_parameters(reading: ParsedDrillJournal, plan: FaultPlan) -> dict[str, Any]:
+    """Return the parameters that a journal has for a plan's fault and target."""
     for entry in reading.of(PLANNED):
         stored = entry.data["plan"]
         if (stored.get("fault"), stored.get("target")) == (plan.fault, plan.target):
-            return stored.get("parameters", {}).get(REBOOT_COMMAND)
-    return None
+            return dict(stored.get("parameters", {}))
+    return {}
 
 
 def journals_of_scenario(
-    drills: Path, site: str, scenario: str, test_id: str = ""
+    drills: Path, site: str, scenario: str, test_id: str = "", any_parameters: bool = False
 ) -> Iterator[tuple[Path, dict[str, Any]]]:
     """Yield a scenario's journals, newest first, each with the data of its first entry.
 
@@ -135,5 +144,7 @@ def journals_of_scenario(
         is_same = (
             wanted.matches(recorded) if wanted and recorded else begin.get("scenario") == scenario
         )
+        if any_parameters:
+            is_same = function_of(begin.get("scenario", "")) == function_of(scenario)
         if is_same and begin.get("site") == site:
             yield journal, begin
