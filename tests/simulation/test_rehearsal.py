@@ -6,6 +6,8 @@ import json
 import re
 import runpy
 from contextlib import suppress
+from dataclasses import replace
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -14,9 +16,10 @@ import pytest
 from blackstart.copies.rehearsal import copy_inspection as copy_look
 from blackstart.copies.rehearsal.faults import restore_and_start_guests
 from blackstart.copies.rehearsal.model import RestoreBatch
-from blackstart.drills.engine import DrillFailed, DrillUnproven
+from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.engine.forecasting import describe_drill_for_forecast
 from blackstart.drills.faults.reboot import reboot
+from blackstart.errors import Refusal
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.copies.rehearsal_scenario import SCENARIO, SCENARIOS, TURN
 from tests.support.drills.fault_families import shared_site
@@ -202,3 +205,25 @@ def test_restored_guest_without_an_ip_is_unproven_when_its_dhcp_server_was_not_r
     (journal,) = tmp_path.rglob("journal.jsonl")
     at = {step["step"]: step["at"] for step in map(json.loads, journal.read_text().splitlines())}
     assert at["fault.held"] - at["fault.active"] < 120, "the whole boot budget is of no use to it"
+
+
+def test_unattended_rehearsal_needs_three_attended_passes_of_each_guest(tmp_path):
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), LiesOfCopies()))
+    box_alone = RestoreBatch(host="a1", copies=TURN.copies[:1])
+    names = map(str, count())
+
+    def rehearse(batch, number, **options):
+        name = next(names)
+        options |= {"scenario": f"test_restore[a1-{number}]"}
+        options = replace(harness.drill(name, budget_s=900.0).options, **options)
+        SCENARIO["test_restore"](Drill(harness.site, options, harness.watcher), batch)
+        return harness.verdict(name)
+
+    for _ in range(2):
+        rehearse(box_alone, 1)
+    with pytest.raises(Refusal, match="2 of the required 3 times with the guest box"):
+        rehearse(box_alone, 1, unattended=True)
+    rehearse(TURN, 1)
+    assert rehearse(box_alone, 2, unattended=True) == "pass"
+    with pytest.raises(Refusal, match="1 of the required 3 times with the guest dns1"):
+        rehearse(TURN, 1, unattended=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import click
@@ -13,8 +14,9 @@ from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
 from blackstart.copies.rehearsal.model import BackedUpGuest, RehearsalPlan
+from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.errors import Unproven, UsageError
+from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, ProxmoxFacts
 from blackstart.model.values.observed import Observed
@@ -26,9 +28,12 @@ from blackstart.predict.forecast.model import (
 )
 from blackstart.predict.upgrades.model import DebianPackage, PendingGuestUpgrade
 from blackstart.runtime.shipped import resolve_test_argument
+from blackstart.verify.automation import notify
+from blackstart.verify.automation.schedule import DrillSchedule
 from tests.support.checks.proxmox_cases import saved
 from tests.support.common import inline_pytest
 from tests.support.invariants.drill_evidence import lost, seen
+from tests.support.reports.drill_directory import Story, make
 from tests.support.sites.proxmox_site import (
     BACKUPS,
     DAY_S,
@@ -48,6 +53,7 @@ class Connected:
     """A site whose backups can be opened."""
 
     def __init__(self, proxmox: ProxmoxFacts, archives: Mapping[str, Observed[Any]]) -> None:
+        self.state_readers = self.guest_readers = None
         self.greetings: dict[str, Any] = {}
         self.reachability = UnreachableEndpoints()
         self.inventory = load(Path("lab.yaml"))
@@ -348,6 +354,101 @@ class TestArmed:
         for words in ((), ("--plan", "--arm", "home")):
             with pytest.raises(UsageError, match=r"give --plan .* or --arm SITE"):
                 typed("--all", plan=words)
+
+
+class TestScheduled:
+    """A schedule's command line, with pytest replaced by a drill that passes."""
+
+    @pytest.fixture
+    def pytest_runs(self, monkeypatch):
+        commands = []
+
+        def run(command, **_):
+            commands.append(command)
+            make(Path("reports/drills"), Story(site="home"))
+            return 0
+
+        location = SimpleNamespace(run=run, why_cannot_run=None)
+        monkeypatch.setattr("blackstart.cli.drill.location_of", lambda _: location)
+        monkeypatch.setattr("blackstart.cli.drill.DrillRun.publish", lambda *_, **__: None)
+        return commands
+
+    @pytest.fixture
+    def sent(self, monkeypatch):
+        messages = []
+        monkeypatch.setattr(notify, "send_message", lambda _, sent: messages.append(sent) or {})
+        return messages
+
+    @pytest.fixture
+    def scheduled(self, typed, pytest_runs):
+        def run(*words, unattended=True, **site):
+            fields = {"inventory": "lab.yaml", "directory": ".", "calendar": "daily"}
+            schedule = DrillSchedule(
+                name="weekly", site="home", command="rehearse", refuses_blockers=True, **fields
+            )
+            command = schedule.own_command("python", unattended=unattended)
+            options = tuple(command[command.index("rehearse") + 1 :])
+            return typed(*words, plan=options, notify={"to": ["file:/url"]}, **site)[0]
+
+        return run
+
+    def test_guards_get_the_options_of_the_schedule(self, scheduled, pytest_runs, sent):
+        assert scheduled("box", "--waive", "window=a test") == 0
+        (command,) = pytest_runs
+        options = "--unattended", "--refuse-blockers", "--of-schedule=weekly", "--arm=home"
+        assert {*options, "--waive=window=a test"} <= {*command}
+        assert [message.title[:4] for message in sent] == ["PASS"]
+
+    def test_guest_without_a_backup_fails_the_notification_of_the_others(self, scheduled, sent):
+        assert scheduled("box", "far", given=saved(BACKUPS[0])) == 1
+        (message,) = sent
+        assert message.title == "FAIL home: cannot rehearse far"
+        assert "far is not restored: the guest has no backup" in message.body
+        assert "\nPASS test_" in message.body
+
+    def test_run_without_any_drill_is_notified(self, scheduled, pytest_runs, sent):
+        assert scheduled("far", given=saved(BACKUPS[0])) == 1
+        assert [message.title for message in sent] == ["FAIL home: cannot rehearse far"]
+        assert not pytest_runs
+
+    def test_error_during_planning_is_notified(self, scheduled, sent):
+        with pytest.raises(Unproven):
+            scheduled("box", given=cluster(guests=lost("api", "no answer")))
+        (message,) = sent
+        assert message.title == "UNPROVEN home: the rehearsal could not be planned"
+        assert "no answer" in message.body
+
+    def test_attended_run_sends_nothing(self, scheduled, sent):
+        assert scheduled("far", unattended=False, given=saved(BACKUPS[0])) == 1
+        with pytest.raises(UsageError):
+            scheduled("bax", unattended=False)
+        assert not sent
+
+    def test_outlook_only_plans_and_names_a_missing_backup(self, scheduled, pytest_runs, sent):
+        outlook = "--plan", "--outlook=outlook.json", "--outlook-at=1"
+        scheduled("box", *outlook, unattended=False)
+        assert {*outlook} <= {*pytest_runs[0]}
+        with pytest.raises(Refusal, match="far is not restored: the guest has no backup"):
+            scheduled("far", *outlook, unattended=False, given=saved(BACKUPS[0]))
+        assert not sent
+
+    def test_upgrade_cannot_run_unattended(self, scheduled):
+        with pytest.raises(UsageError, match="cannot be combined"):
+            scheduled("box", "--upgrade")
+
+
+@pytest.mark.parametrize(
+    ("scenario", "guests", "planned"),
+    [
+        ("test_restore[a1-2]", ["far"], "far (102)"),
+        ("test_restore[a1-1]", [], "3 guests"),
+        ("test_node_lost[a1-1]", ["box"], "on a2, uses"),
+    ],
+)
+def test_printed_retest_of_a_rehearsal_is_a_valid_command(typed, scenario, guests, planned):
+    command, *arguments = retest_arguments(scenario, "", guests)
+    code, output = typed(*arguments, rehearse={"share": 0.9})
+    assert (command, code, planned in output) == ("rehearse", 0, True), output
 
 
 RESTORES = {

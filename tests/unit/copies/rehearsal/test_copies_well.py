@@ -22,7 +22,7 @@ from blackstart.copies.rehearsal.copy_inspection import (
     parse_sockets_and_root,
 )
 from blackstart.copies.rehearsal.invariants import restored_guests_healthy, restored_guests_isolated
-from blackstart.copies.rehearsal.model import RestoreBatch
+from blackstart.copies.rehearsal.model import RestoreBatch, RestoredGuestLease
 from blackstart.errors import Rejected
 from blackstart.model.site.inventory import DhcpServer, Dns, Service
 from blackstart.model.snapshots.facts import ABSENT
@@ -110,7 +110,7 @@ def test_restored_dhcp_server_fails_unless_it_listens_on_port_67(ports, verdict)
     [
         ("far", (), "unproven", "no address, not 192.0.2.61; if the guest uses DHCP, rehearse far"),
         ("far", ("169.254.7.7",), "unproven", "rehearse far together with it"),
-        (None, (), "unproven", "the DHCP server is not a declared guest"),
+        (None, (), "unproven", "the rehearsal has no DHCP lease for this address"),
         ("far", ("192.0.2.99",), "fail", "the copy has 192.0.2.99, not 192.0.2.61"),
         ("box", (), "fail", "the copy has no address, not 192.0.2.61"),
     ],
@@ -386,3 +386,19 @@ def test_restored_guest_that_lacks_its_passthrough_device_is_unproven_rather_tha
     (judgement,) = restored_guests_healthy(turn, {"box": facts}).judge(good())
     assert judgement.verdict == verdict
     assert "nothing listens" in judgement.reason
+
+
+def test_restored_guest_that_ignores_its_lease_is_unproven():
+    evidence = good()
+    box = evidence.inventory.guests["box"]
+    leases = {"net0": RestoredGuestLease(mac=box.mac, address="192.0.2.61/24")}
+    batch = TURN.model_copy(
+        update={"copies": (TURN.copies[0].model_copy(update={"leases": leases}),)}
+    )
+    facts = RestoredGuestFacts(
+        interfaces=Observed(source="qm", value={box.mac: ()}),
+        running=Observed(source="qm", value=RestoredGuestState(sockets=())),
+    )
+    (judgement,) = restored_guests_healthy(batch, {"box": facts}).judge(evidence)
+    assert judgement.verdict == "unproven"
+    assert "the copy did not take the DHCP lease" in judgement.reason

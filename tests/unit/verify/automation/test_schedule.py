@@ -69,6 +69,14 @@ def test_schedule_written_as_systemd_units_reads_back_equal_and_passes_systemd_a
     assert (done.returncode, about_ours) == (0, [])
 
 
+def test_only_a_rehearsal_stores_its_command(tmp_path):
+    drill = odd(tmp_path)
+    assert "command" not in drill.model_dump()
+    file = tmp_path / "blackstart-weekly.service"
+    file.write_text(format_service(drill.model_copy(update={"command": "rehearse"}), "python"))
+    assert read_schedule(file).drill_command("python")[3:5] == ["blackstart", "rehearse"]
+
+
 def test_cron_command_quotes_every_argument(tmp_path: Path) -> None:
     wanted = odd(tmp_path)
     line = cron_command(wanted.directory, wanted.drill_command("printf '%s\\n' #")).replace(
@@ -131,6 +139,7 @@ def test_error_for_a_damaged_schedule_file_suggests_the_schedule_remove_command(
     ("words", "said"),
     [
         (["Weekly", "--on", "Sat"], "name: "),
+        (["weekly", "--on", "Sat", "--rehearse", "web", "--upgrade"], "cannot be scheduled"),
         (["x" * 60, "--on", "Sat"], "name: "),
         (["weekly", "--on", "Sat\nExecStart=x"], "calendar: "),
         (["weekly", "--on", "Sat", "--jitter", "15"], "15"),
