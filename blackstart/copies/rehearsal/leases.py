@@ -72,6 +72,8 @@ def parse_lease(output: str, mac: str, declared: str | None) -> RestoredGuestLea
         return None
     network = ip_interface(addresses[0]).network
     routers = re.findall(rf"(?m)^default via ({_IPV4})", output)
+    if not links:  # some services do not start without a default route
+        routers = [str(network[1])]
     servers = re.findall(rf"(?m)^resolver (?!127\.)({_IPV4})", output)
     return RestoredGuestLease(
         mac=mac,

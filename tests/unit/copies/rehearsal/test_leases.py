@@ -88,7 +88,7 @@ def test_guest_that_may_use_dhcp_gets_a_lease_on_its_own_port(ipconfig):
 
 def test_guest_that_cannot_be_read_gets_its_declared_address():
     _, printed = plan_batch(output=None)
-    assert "the rehearsal gives it 192.0.2.61/24 and no router" in printed
+    assert "the rehearsal gives it 192.0.2.61/24 and the router 192.0.2.1" in printed
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
@@ -18,10 +19,12 @@ from blackstart.errors import Unproven
 from blackstart.model.faults.strength import KEY, STEP
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.plugin.drill_options import is_ci_job
+from blackstart.runtime.shipped import resolve_test_argument
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause
 from tests import preloaded
+from tests.support.drills.fault_families import copies
 
 NOW = datetime.now(UTC)
 SCENARIO = """\
@@ -107,6 +110,16 @@ def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
     blocker, _ = obstacles("-k", "test_node_reboot[box]")
     assert "the queue is stuck" in blocker
     assert "blackstart findings repaired " in blocker
+
+
+@pytest.mark.extended
+def test_rehearsal_is_checked_for_its_planned_host_and_guests():
+    plan = RehearsalPlan(turns=(RestoreBatch(host="box", copies=copies("web")),))
+    Path("plan.json").write_text(plan.model_dump_json())
+    scenario = resolve_test_argument("scenarios/test_restore.py")
+    consent, practised = obstacles(scenario, "--rehearsal=plan.json")
+    assert "rehearsal: {until: " in consent
+    assert "0 of 3 attended passes with the guest web" in practised
 
 
 def add_node(name, **fields):
