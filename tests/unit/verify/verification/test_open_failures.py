@@ -76,7 +76,7 @@ def races(*consumers):
             ["a drill 2...--arm rack -k test_a -x...", "findings repaired ...", ""],
         ),
         (stored("test_a on twins", "b"), "", ["a drill on twins...--twin -k test_a...", "", ""]),
-        (stored("test_upgrade[a]", "b"), "", ["rehearse --upgrade --arm rack...", "", ""]),
+        (stored("test_upgrade[a]", "b"), "", ["rehearse --arm rack --upgrade --all...", "", ""]),
     ],
 )
 def test_failure_from_an_earlier_run_lists_commands_to_rerun_the_check_and_close_the_finding(
