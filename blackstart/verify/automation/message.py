@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import repeats_comparison
 from blackstart.model.results.verdict import Verdict, worst
@@ -97,6 +98,9 @@ def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return str(summary.several)
     if summary.refused:
         return f"refused, so {describe_no_change(has_user_code=summary.user_code)}"
+    guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
+    if guests and summary.verdict is Verdict.PASS:
+        return f"restored and tested {', '.join(guests)}"
     return explain_verdict(recorded, summary)
 
 

@@ -68,6 +68,11 @@ def test_title_has_the_failure_of_a_host_rather_than_that_of_its_service(tmp_pat
     assert "  services [web]: no answer" in message.body.splitlines()
 
 
+def test_title_of_a_passed_rehearsal_names_its_guests(tmp_path):
+    restored = Judgement(name="copies-well", target="web", verdict=Verdict.PASS, reason="it booted")
+    assert told(tmp_path, Story(extra=(restored,))).title.endswith(": restored and tested web")
+
+
 def test_title_does_not_blame_a_silent_probe_that_no_judgement_blames(tmp_path: Path) -> None:
     wrong = (failed("scenario", "pve1", "orders were lost"),)
     message = told(tmp_path, Story(downs={"icmp pve2": (3.0, NEVER)}, extra=wrong))
