@@ -27,9 +27,13 @@ def web(tmp_path):
 
 
 def run(directory, arguments):
+    return run_python(directory, "-m", "blackstart", *shlex.split(arguments))
+
+
+def run_python(directory, *arguments):
     path = f"{ROOT}/tests/support/without_linux{os.pathsep}{ROOT}"
     result = subprocess.run(
-        [sys.executable, "-m", "blackstart", *shlex.split(arguments)],
+        [sys.executable, *arguments],
         cwd=directory,
         env=os.environ | {"PYTHONPATH": path, "NO_COLOR": "1", "COLUMNS": "200"},
         stdin=subprocess.DEVNULL,
@@ -67,3 +71,13 @@ def test_what_needs_linux_is_refused_in_one_sentence(tmp_path, arguments):
     assert code == 3, output
     assert output.count("needs Linux") == 1
     assert output.rstrip().endswith(ADVICE)
+
+
+def test_probes_of_verify_after_a_reboot_can_be_created(tmp_path):
+    script = (
+        "from pathlib import Path; from blackstart.observe.probes import icmp, plan;"
+        "from tests.support.sites.container_guests import container_site;"
+        "icmp.may_ping = lambda: True; plan.shutil.which = str;"
+        "print(len(plan.probes_for(container_site(), Path, None)))"
+    )
+    assert run_python(tmp_path, "-c", script) == (0, "3\n")

@@ -207,7 +207,8 @@ def list_domains(
     runner: CommandRunner, host: str, connection: LibvirtConnection = QEMU
 ) -> tuple[str, ...]:
     """Return the UUIDs of all domains. Raises ``Rejected`` or ``TimedOut``."""
-    answer = run(runner, host, (_list_section(connection),), timeout_s=LIST_S)["listed"]
+    section = LISTED.get(connection) or _list_section(connection)
+    answer = run(runner, host, (section,), timeout_s=LIST_S)["listed"]
     answer.raise_for_error(f"virsh on {host}")
     return tuple(line for line in answer.lines if line.strip())
 

@@ -102,7 +102,7 @@ def host_probes(
         is_direct = is_direct and name not in unpingable
         ping = partial(jump.ping_from, address=str(address), timeout_s=timeout_s)
         requests: list[Callable[[], ProbeResult]] = []
-        if is_direct and shutil.which("ping"):  # it has the privilege that this process may lack
+        if is_direct and not may_ping and shutil.which("ping"):  # that program has the privilege
             local = LocalCommandRunner((THIS_COMPUTER,), runner)
             requests.append(partial(ping, local, THIS_COMPUTER))
         kind = "ssh" if has_login and not requests else "icmp"
