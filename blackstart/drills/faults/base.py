@@ -221,6 +221,11 @@ class FaultPlan:
         return self.parameters.get(REBOOT_COMMAND)
 
     @property
+    def restored_guests(self) -> tuple[str, ...]:
+        """The guests whose backups a rehearsal restores."""
+        return tuple(self.parameters.get(RESTORED_GUESTS, ()))
+
+    @property
     def back_on_by(self) -> Mapping[str, BackOn]:
         """What restores the power of each node that the fault switches off."""
         return dict(self.parameters.get(BACK_ON_BY, {}))

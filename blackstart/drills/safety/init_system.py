@@ -16,7 +16,8 @@ def require_systemd(site: SiteDrivers, faults: Iterable[Fault]) -> None:
     """Raise ``Refusal`` if a fault runs commands on a target that has another init system."""
     for fault in faults:
         kind = kind_of(fault.name)
-        if not kind.needs_login or kind.stops_guest or site.simulated:
+        is_machine = fault.target in site.inventory.nodes | site.inventory.guests
+        if not (is_machine and kind.needs_login) or kind.stops_guest or site.simulated:
             continue
         boot = try_read_boot(site, fault.target, needs_systemd=False)
         if boot is not None and boot.state == NO_SYSTEMD:

@@ -55,7 +55,7 @@ class PassedAttendedRunsGuard:
         drill = terms.drills, site, terms.scenario, strength, terms.test_id
         passed, guest = min(
             (count_watched_passes(*drill, plan=request.plan, guest=guest), guest)
-            for guest in request.plan.parameters.get(RESTORED_GUESTS) or [""]
+            for guest in request.plan.restored_guests or [""]
         )
         if passed >= NEEDED:
             return SafetyGuardApproval(
