@@ -40,7 +40,7 @@ def named(machine: Host, **changes: object) -> str:
 def test_one_command_answers_and_leads_on_to_a_drill(owner: Owner, web: Host) -> None:
     assert owner.types(f"verify {named(web)} --json out.json") == 0
     assert owner.said.startswith("GO        reboot of web1: ")
-    assert "\nunproven " not in owner.said
+    assert owner.said.count("\nunproven ") == owner.said.count("(--no-state)") == 1
     document = json.loads((owner.home / "out.json").read_text())
     assert (document["decision"], document["act"]) == ("go", "reboot:web1")
     assert owner.goes_on() == 0  # the same with --save

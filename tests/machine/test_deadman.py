@@ -191,10 +191,12 @@ def test_timer_files_are_synced_to_disk_during_setup(host: Machine) -> None:
     assert {"undo.sh", "check.sh", f"{deadman().unit}.timer"} <= {*synced}
 
 
-def test_timer_setup_is_rejected_on_a_read_only_disk(host: Machine) -> None:
+def test_read_only_units_allow_only_an_undo_that_a_reboot_replaces(host: Machine) -> None:
     assert holds(host, "mount -o remount,bind,ro /etc/systemd/system")
-    with pytest.raises(Rejected, match=r"could not be armed: .*Read-only"):
-        DeadManTimerDriver(host).arm(deadman(), (MAAS,))
+    with pytest.raises(Rejected, match=r"could not be armed: .*is read-only"):
+        DeadManTimerDriver(host).arm(deadman(), (StartGuestStep(vmid=100, tool="qm"),))
+    DeadManTimerDriver(host).arm(deadman(lease_s=600), (MAAS,))
+    assert holds(host, f"test -e /run/systemd/system/{deadman().unit}.timer")
 
 
 class TestGuest:

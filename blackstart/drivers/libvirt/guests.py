@@ -128,7 +128,12 @@ exec nsenter --net --target "$first" ip -json address show""",
         $(echo "$info" | sed -n 's/^Used memory: *\([0-9]*\) KiB/\1/p')""",
     # `virsh shutdown` sends SIGTERM to a system without /run/initctl, which systemd survives.
     # `lxc-enter-namespace` fails with cgroup v2. A container's ID is the PID of its init's parent.
-    shutdown=f"{LXC.virsh} domid {{domain}} | xargs pkill --signal RTMIN+4 --oldest --parent",
+    # That of a stopped one is "-", for which pkill would choose the host's own init. Without an ID,
+    # pkill fails.
+    shutdown=(
+        f'{LXC.virsh} domid {{domain}} | grep -x "[1-9][0-9]*" | '
+        "xargs pkill --signal RTMIN+4 --oldest --parent"
+    ),
 )
 INSIDES: Mapping[LibvirtConnection, LibvirtGuestCommands] = {
     QEMU: _agent_commands(QEMU),
