@@ -49,7 +49,8 @@ def run_python(directory, *arguments):
 
 def test_verify_judges_a_host(tmp_path, web):
     code, output = run(tmp_path, f"verify {web}")
-    assert (code, output.partition(":")[0]) == (0, "GO        reboot of web1"), output
+    assert code == 0, output
+    assert any(line.startswith("GO        reboot of web1:") for line in output.splitlines())
 
 
 def test_discover_writes_an_inventory(tmp_path, web):

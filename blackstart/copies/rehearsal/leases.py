@@ -66,7 +66,7 @@ def parse_lease(output: str, mac: str, declared: str | None) -> RestoredGuestLea
     links = "".join(link for link in re.split(r"(?m)^\d+: ", output) if f"ether {mac}" in link)
     addresses = re.findall(rf"inet ({_IPV4}/(?:3[0-2]|[12]?\d))\b", links)
     if declared is not None:
-        addresses = [own for own in addresses if own.startswith(f"{declared}/")]
+        addresses = [address for address in addresses if address.startswith(f"{declared}/")]
         addresses.append(f"{declared}/24")
     if not addresses:
         return None
