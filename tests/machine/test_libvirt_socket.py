@@ -11,10 +11,13 @@ from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.hypervisor import DriverDependencies
 from blackstart.drivers.libvirt.driver import LibvirtDriver
 from blackstart.drivers.time import SystemClock
+from blackstart.errors import Unproven
 from blackstart.model.hypervisors.libvirt_guests import TRUENAS_SOCKET, TRUENAS_URI
 from blackstart.model.site.census import with_hypervisors
 from blackstart.model.site.inventory import Inventory
+from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.census import take_census
+from tests.support.checks.check_runner import call, checks_in
 from tests.support.machines.libvirt_guests import ask, card, domain, mac
 from tests.support.machines.libvirtd import UNITS, libvirt_host, virsh
 from tests.support.vendors.libvirt_recordings import site
@@ -58,6 +61,14 @@ def test_census_uses_the_socket(nas, node):
 
 def test_discover_lists_the_guests(nas):
     assert [guest.name for guest in LibvirtDriver().discover_guests(nas, "nas").value] == ["1_web"]
+
+
+def test_missing_autostart_is_unproven_because_truenas_starts_its_guests(nas):
+    declared = inventory(GUESTS, api="libvirt", libvirt_uri=TRUENAS_URI)
+    facts = HypervisorAndBmcFacts(libvirt={"nas": LibvirtDriver().read(nas, declared, "nas")})
+    fixtures = {"libvirt_host": "nas", "hypervisor_and_bmc_facts": facts, "inventory": declared}
+    with pytest.raises(Unproven, match="check Start on Boot for 1_web"):
+        call(checks_in("test_libvirt")["domains_start_with_their_host"], fixtures)
 
 
 def test_stored_plan_stops_the_guest_and_its_undo_starts_it(nas):

@@ -118,9 +118,12 @@ class IsolateNetworkStep(FaultStep):
         )
 
     def _dhcp_server_command(self) -> str:
+        """Return the suffix of the command that starts the DHCP server, if there are leases."""
+        if not self.leases:
+            return ""
         leases = json.dumps({port: lease.model_dump() for port, lease in self.leases.items()})
         server = ["python3", "-BISc", inspect.getsource(dhcp_server), self.bridge, leases]
-        return bool(self.leases) * (
+        return (
             f" && systemd-run --quiet --collect --unit={self._undo_step.table} --uid=nobody "
             "--property=AmbientCapabilities=CAP_NET_RAW --description='DHCP for restored copies' "
             + shlex.join(server)

@@ -192,7 +192,7 @@ def _build_sections(connection: LibvirtConnection) -> tuple[ScriptSection, ...]:
 
 NO_VIRSH = "virsh is not installed"
 _REQUIRE_VIRSH = f'command -v virsh >/dev/null || {{ echo "{NO_VIRSH}" >&2; exit 1; }}'
-SECTIONS = {it: _build_sections(it) for it in CONNECTIONS.values()}
+SECTIONS = {connection: _build_sections(connection) for connection in CONNECTIONS.values()}
 
 
 def _list_section(connection: LibvirtConnection) -> ScriptSection:
@@ -200,7 +200,7 @@ def _list_section(connection: LibvirtConnection) -> ScriptSection:
     return shell_section("listed", 8, script)
 
 
-LISTED = {it: _list_section(it) for it in CONNECTIONS.values()}
+LISTED = {connection: _list_section(connection) for connection in CONNECTIONS.values()}
 
 
 def list_domains(
@@ -325,10 +325,10 @@ def survey_domains(
 ) -> Domains:
     """Read every domain whose name or UUID is not in ``skip``; never raises ``DriverError``."""
     source = f"ssh {host}: virsh dominfo"
-    asked = [it for it in _build_sections(connection) if it.name == "domains"]
+    sections = [section for section in _build_sections(connection) if section.name == "domains"]
     try:
         seen = _parse_domains(
-            source, run(runner, host, asked, timeout_s=TIMEOUT_S, patience=patience)["domains"]
+            source, run(runner, host, sections, timeout_s=TIMEOUT_S, patience=patience)["domains"]
         )
     except DriverError as error:
         return unknown_fact(source, error)

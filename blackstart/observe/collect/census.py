@@ -100,14 +100,16 @@ def _detect_hypervisor(
     """
     inventory, kinds = wires.inventory, seen.kinds.value or ()
     declared = inventory.nodes[node]
-    found = UndeclaredHostWorkloads(api=declared.api, libvirt_uri=declared.libvirt_uri)
-    if found.api is None and "proxmox" in kinds:
-        found = UndeclaredHostWorkloads(api="proxmox")
-    elif (found.api, found.libvirt_uri) == ("libvirt", None) and TRUENAS_URI in kinds:
-        found = UndeclaredHostWorkloads(api="libvirt", libvirt_uri=TRUENAS_URI)
+    workloads = UndeclaredHostWorkloads(api=declared.api, libvirt_uri=declared.libvirt_uri)
+    if workloads.api is None and "proxmox" in kinds:
+        workloads = UndeclaredHostWorkloads(api="proxmox")
+    elif (workloads.api, workloads.libvirt_uri) == ("libvirt", None) and TRUENAS_URI in kinds:
+        workloads = UndeclaredHostWorkloads(api="libvirt", libvirt_uri=TRUENAS_URI)
     gaps: list[FindingRootCause] = []
-    for row, candidate in dict(_candidate_hypervisors(found, kinds)).items():
-        is_own = found.api is not None and row == hypervisor(found.api, found.libvirt_uri)
+    for row, candidate in dict(_candidate_hypervisors(workloads, kinds)).items():
+        is_own = workloads.api is not None and row == hypervisor(
+            workloads.api, workloads.libvirt_uri
+        )
         listed = _undeclared_domains(wires, node, candidate, is_own=is_own)
         guests = tuple(
             _to_found_guest(it.id, it.name, it)
@@ -116,11 +118,11 @@ def _detect_hypervisor(
         )
         if not listed.known:
             gaps.append(_listing_failure_cause(f"{row.title} guests", node, listed))
-        elif is_own or (guests and found.api is None and not inventory.guests_of(node)):
-            found = candidate.model_copy(update={"guests": guests})
+        elif is_own or (guests and workloads.api is None and not inventory.guests_of(node)):
+            workloads = candidate.model_copy(update={"guests": guests})
         elif guests:
             gaps.append(_second_hypervisor_cause(node, row, guests))
-    return found.model_copy(update={"gaps": tuple(gaps)})
+    return workloads.model_copy(update={"gaps": tuple(gaps)})
 
 
 def _candidate_hypervisors(

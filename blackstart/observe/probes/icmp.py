@@ -310,10 +310,10 @@ def find_silent(addresses: Iterable[str], timeout_s: float) -> frozenset[str]:
     try:
         with _open_icmp_socket(4) as opened:
             is_raw = opened.is_privileged
-        for _ in range(2 if silent else 0):
-            hosts = multiping(silent, count=1, timeout=timeout_s, privileged=is_raw)
-            if not (silent := [host.address for host in hosts if not host.is_alive]):
-                break
+        for _ in range(2):
+            if silent:
+                hosts = multiping(silent, count=1, timeout=timeout_s, privileged=is_raw)
+                silent = [host.address for host in hosts if not host.is_alive]
     except (ProbeBroken, ICMPLibError):
         return frozenset()
     return frozenset(silent)

@@ -62,7 +62,7 @@ class TwinSourceMachine:
     def runs_vms(self) -> bool:
         """Whether its twin needs KVM, too. An emulated twin has AMD's SVM for that."""
         guests = self.state.guests.value or ()
-        is_listed = any(find_tool(it.tool).kind != "lxc" for it in self.guests.values())
+        is_listed = any(find_tool(guest.tool).kind != "lxc" for guest in self.guests.values())
         return self.has_kvm and (is_listed or any(it.startswith(VIRTUAL_MACHINE) for it in guests))
 
 
@@ -96,7 +96,9 @@ def survey_site(
         assert original.host is not None
         if original.has_kvm and original.host.architecture == ARM:
             guests = original.guests.items()
-            containers = {name: it for name, it in guests if find_tool(it.tool).kind == "lxc"}
+            containers = {
+                name: guest for name, guest in guests if find_tool(guest.tool).kind == "lxc"
+            }
             missing |= {name: NO_NESTED_KVM for name, _ in guests if name not in containers}
             originals[node] = replace(original, guests=containers)
     readers = {}

@@ -6,6 +6,7 @@ import pytest
 
 from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.engine.judging import InvariantEvaluator
+from blackstart.errors import Unreachable
 from blackstart.loader.inventory import parse
 from blackstart.model.results.verdict import Verdict
 from tests.support.drills.logs import log_without_files
@@ -71,3 +72,24 @@ def test_drill_that_ends_early_reports_a_damaged_file_system_and_nothing_else(li
     InvariantEvaluator(site, log).judge_hosts_after_early_end(states)
     assert [item.verdict for item in reported] == [Verdict.FAIL] * failures
     assert all("/srv/ledger" in item.reason and "e2fsck" in item.reason for item in reported)
+
+
+@pytest.mark.parametrize(("changed", "verdicts"), [((), []), (("box",), [Verdict.UNPROVEN])])
+def test_unreadable_guest_is_unproven_only_if_the_fault_changes_it(changed, verdicts):
+    def read(*_, **__):
+        raise Unreachable("box: its node cannot run a command in this guest")
+
+    guest, inventory = Host([200]), parse(SITE, "site")
+    guest.read = read
+    site = SimpleNamespace(
+        inventory=inventory,
+        clock=guest,
+        state_readers={},
+        guest_readers={"box": guest},
+        kubernetes_reader=None,
+        cluster_views=None,
+    )
+    states = DrillHostStates(site, log_without_files())
+    states.read_baselines(changed=changed)
+    results, _ = judge_host(inventory, "box", states.records["box"], TODAY)
+    assert [result.verdict for result in results] == verdicts

@@ -71,7 +71,7 @@ def run_in_namespace(*command: str) -> subprocess.CompletedProcess[str]:
 def silence() -> dict[str, Any]:
     """What two probes saw when loopback stopped answering for about a second."""
     if run_in_namespace("true").returncode != 0:
-        pytest.skip("no leave to make a network namespace (unshare --net)")
+        pytest.skip("not permitted to create a network namespace (unshare --net)")
     done = run_in_namespace(sys.executable, "-c", SILENCE)
     assert done.returncode == 0, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)
@@ -111,7 +111,7 @@ async def test_ping_to_loopback_succeeds() -> None:
     try:
         answer = await asking.probe_once()
     except ProbeBroken:
-        pytest.skip("no leave for ICMP here")
+        pytest.skip("not permitted to send ICMP")
     finally:
         await asking.close()
     assert answer.ok
@@ -171,7 +171,7 @@ with connect(inventory) as site:
 @pytest.mark.parametrize("drops_pings", [False, True])
 def test_host_that_drops_pings_is_probed_through_its_login(drops_pings):
     if run_in_namespace("true").returncode != 0:
-        pytest.skip("no leave to make a network namespace (unshare --net)")
+        pytest.skip("not permitted to create a network namespace (unshare --net)")
     script = (
         "ip address add 192.0.2.10/32 dev lo && "
         f'echo {drops_pings:d} >/proc/sys/net/ipv4/icmp_echo_ignore_all && exec "$@"'
