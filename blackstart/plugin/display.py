@@ -34,13 +34,15 @@ class TerminalOutputPlugin:
     """A pytest plugin that prints labelled lines, with colour and wrapping on a terminal.
 
     ``reported`` holds the causes that were printed, so that each is printed once per run.
-    ``summaries`` are those of the drills whose short result was printed.
+    ``summaries`` are those of the drills whose short result was printed, by directory.
+    ``untried_services`` has the host and name of each service that the run has left out.
     """
 
     def __init__(self, config: pytest.Config) -> None:
         self._config = config
         self.reported: set[str] = set()
-        self.summaries: list[DrillSummary] = []
+        self.summaries: dict[Path, DrillSummary] = {}
+        self.untried_services: set[tuple[str, str]] = set()
         self.has_drilled = False
         self._terminal: IO[str] | None = None
         self._status: StatusLine | None = None
@@ -206,15 +208,13 @@ class TerminalOutputPlugin:
         finally:
             self._status.stop()
 
-    @pytest.hookimpl(tryfirst=True)
-    def pytest_terminal_summary(self) -> None:
-        """Print what the drills of this run did not compare."""
+    def print_omissions(self) -> None:
+        """Print the new gaps of this run's drills, and count what they did not test."""
         if self.summaries:
-            from blackstart.reports.drill.key_points import describe_gaps
-            from blackstart.reports.drill.terminal import GAPS
+            from blackstart.reports.drill.omissions import omission_lines
 
-            for text in describe_gaps(self.summaries):
-                self.print(GAPS, text)
+            for label, text in omission_lines(self.summaries, len(self.untried_services)):
+                self.print(label, text)
 
     def pytest_unconfigure(self) -> None:
         """Close the copies of standard output."""

@@ -256,9 +256,12 @@ class ServiceDrillsPlugin:
         for host, choice in selection.choices.items():
             if host in self._selected_hosts or (choice.omitted and not choice.chosen):
                 services = selection.services[host]
-                yield from describe_choice(services, fault, choice, source.clients())
-                listed = [*choice.chosen, *choice.omitted]
-                yield from describe_undrilled(services, fault, listed, source.clients())
+                chosen, *omitted = describe_choice(services, fault, choice, source.clients())
+                yield chosen
+                if self._config.get_verbosity() > 0 or not choice.chosen:
+                    yield from omitted
+                    listed = [*choice.chosen, *choice.omitted]
+                    yield from describe_undrilled(services, fault, listed, source.clients())
         if source.consent_assumed or "units" in self._config.stash.get(SETTINGS, {}):
             return
         hosts = self._hosts(fault)
@@ -286,13 +289,13 @@ class ServiceDrillsPlugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self) -> None:
-        """Print what a plan has chosen, or which services a run has not tried."""
+        """Print what a plan has chosen. Count the services that a run omits, or list them."""
         from blackstart.plugin.display import DISPLAY
 
         display = self._config.stash.get(DISPLAY, None)
         if display is None or not self._selected:
             return
-        from blackstart.observe.services.report import describe_untried
+        from blackstart.observe.services.report import untried_services
 
         for line in self._lines:
             display.print("services", line)
@@ -301,8 +304,11 @@ class ServiceDrillsPlugin:
             tried = {target for name, target in self._tried if name == fault}
             read = self._selections.get(fault, _ServiceSelection()).services
             hosts = (services for host, services in read.items() if host in self._selected_hosts)
-            if line := describe_untried(hosts, fault, tried):
-                display.print("not tried", line)
+            for services in hosts:
+                untried = untried_services(services, tried)
+                display.untried_services.update((services.host, name) for name in untried)
+                if untried and self._config.get_verbosity() > 0:
+                    display.print("not tried", f"{fault} on {services.host}: {', '.join(untried)}")
 
 
 def _parameter_of(item: pytest.Item) -> object:

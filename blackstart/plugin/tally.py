@@ -106,6 +106,7 @@ class DrillSummaryPlugin:
 
     def pytest_terminal_summary(self, exitstatus: int) -> None:
         """Print the reasons that pytest does not show, the count and the next step."""
+        self._display.print_omissions()
         quiet = is_quiet(self._config)
         shown = [it for it in RESULTS if quiet or it == "skipped"]
         for result in shown:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from blackstart.model.results.reasons import with_plain_name
 from blackstart.runtime.redaction import mask
 
 MAX_LENGTH = 300
@@ -22,7 +23,7 @@ def without_log_metadata(reason: str) -> str:
 
 def shorten_reason(reason: str, limit: int = MAX_LENGTH) -> str:
     """Shorten a reason: first by its consequences, then in the middle, as the error ends a line."""
-    text = without_log_metadata(mask(reason))
+    text = without_log_metadata(mask(with_plain_name(reason)))
     if len(text) > limit:
         text = text.partition(_CONSEQUENCES)[0]
     if len(text) <= limit:

@@ -457,7 +457,7 @@ def _build_lines(
     yield from _text_lines("overdue", report.overdue, limits)
     if limits.hints and decision.act != CHANGE:  # the site's history has no findings of changes
         yield "history", _truncate(_describe_new_findings(report, limits), limits), ""
-    yield from _next_step_lines(report, limits)
+    yield from _next_step_lines(report)
 
 
 def _boot_test_lines(report: VerifyReport, limits: ReportLineLimits) -> Iterator[Line]:
@@ -472,17 +472,12 @@ def _boot_test_lines(report: VerifyReport, limits: ReportLineLimits) -> Iterator
     yield "tested", _truncate(" | ".join(texts), limits), ""
 
 
-def _next_step_lines(report: VerifyReport, limits: ReportLineLimits) -> Iterator[Line]:
-    """Yield the next command. A GO for an untested boot recommends a twin first."""
-    command = _next_command(report)
-    offers_twin = report.decision.verdict is Verdict.PASS and bool(report.with_twin)
-    if offers_twin and not all(status.is_current for status in report.boot_tests.values()):
-        yield "next", f"test the boot on a copy: {report.with_twin}", "bold"
-        yield "", f"or go on without: {command}", ""
-        return
-    yield "next", command, "bold"
-    if offers_twin and limits.hints:
-        yield "", f"or test the boot on a copy: {report.with_twin}", ""
+def _next_step_lines(report: VerifyReport) -> Iterator[Line]:
+    """Yield the next command and, after a GO for an untested boot, the one that boots twins."""
+    yield "next", _next_command(report), "bold"
+    is_untested = not all(status.is_current for status in report.boot_tests.values())
+    if report.decision.verdict is Verdict.PASS and report.with_twin and is_untested:
+        yield "", f"or first test the boot on a copy: {report.with_twin}", ""
 
 
 def _reboot_lines(

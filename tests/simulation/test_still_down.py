@@ -190,7 +190,8 @@ def test_cut_is_the_reason_only_if_the_service_starts_with_the_internet(
     summary = summary_of(read_directory(directory))
     terminal, message, to_do = views(harness)
     assert summary.reason.startswith(start)
-    assert all(start in text for text in (terminal, message.title, message.body, to_do))
+    shown = start.replace("came-back", "recovery")
+    assert all(shown in text for text in (terminal, message.title, message.body, to_do))
     results = run_of_drill(summary, directory, None).said
     assert [name for (name, _), result in results.items() if result.causes] == [start.split()[0]]
 

@@ -407,7 +407,7 @@ class DrillPreflight(DrillComponent):
             )
             text = f"{result.guard}: {result.display_text}"
             self.log.note(
-                ProgressMessage(text, kind, guard=result.guard, routine=result.is_routine)
+                ProgressMessage(text, kind, guard=result.guard, is_warning=result.is_warning)
             )
             if result.blocks_drill:
                 yield f"{result.guard}: {result.refusal}"

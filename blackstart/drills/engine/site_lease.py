@@ -183,8 +183,10 @@ class SiteLease:
             elif not (status.acquired if self._may_write else status.responded):
                 gaps[host] = status.error
         covered = [host for host in consenting if host not in gaps]
-        names = join_first(covered, MAX_NAMES) or "no machine"
-        because = f"held on {names}" if self._may_write else f"read on {names}, and not taken"
+        names = join_first(covered, MAX_NAMES)
+        because = f"held on {names}" if self._may_write else f"no other drill is running on {names}"
+        if not covered:
+            because = "no machine with a login and a consent was read"
         if gaps:
             details = join_first((f"{host} ({error})" for host, error in gaps.items()), MAX_NAMES)
             gap = f"a drill from another computer may go unnoticed on {details}"

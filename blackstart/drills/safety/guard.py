@@ -168,13 +168,6 @@ def run_guards(
         free = IN_MEMORY if request.site.simulated and asks_the_owner else None
         waiver = waive.get(guard.name, free)
         given.append(
-            SafetyGuardResult(
-                guard.name,
-                refusal,
-                waiver,
-                approval.because,
-                approval.is_unproven,
-                approval.applies,
-            )
+            SafetyGuardResult(guard.name, refusal, waiver, approval.because, approval.is_unproven)
         )
     return tuple(given)

@@ -30,12 +30,7 @@ class ProgressMessageKind(StrEnum):
     GUARD_REFUSED = "guard-refused"
     """A guard refuses the drill and was not waived. ``ProgressMessage.data`` has ``guard``."""
     FORECAST = "forecast"
-    """The forecast's headline.
-
-    ``ProgressMessage.data["timed"]`` is whether it predicts any recovery time.
-    """
-    FORECAST_DETAIL = "forecast-detail"
-    """A further line of the forecast."""
+    """A line of the forecast."""
     BLAST_RADIUS = "blast-radius"
     """What one fault affects. ``ProgressMessage.data`` has ``fault``, ``target`` and ``radius``."""
     PROGRESS = "progress"

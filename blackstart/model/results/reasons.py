@@ -6,7 +6,10 @@ them.
 
 from __future__ import annotations
 
+import re
 from enum import StrEnum
+
+from blackstart.model.results.invariant_names import CAME_BACK
 
 
 class EngineVerdictReason(StrEnum):
@@ -115,3 +118,29 @@ class EngineVerdictReason(StrEnum):
 
 OF_TEST = (EngineVerdictReason.SCENARIO, EngineVerdictReason.SAME_TEST)
 """The judgements that come from a test's own code, or from its other drills."""
+PLAIN_NAMES: dict[str, str] = {
+    CAME_BACK: "recovery",
+    EngineVerdictReason.NO_EFFECT: "no effect",
+    EngineVerdictReason.DID_NOT_LAST: "fault ended early",
+    EngineVerdictReason.DEAD_MAN: "dead-man timer",
+    EngineVerdictReason.LEASE_LOST: "lease lost",
+    EngineVerdictReason.NOT_RECORDED: "not recorded",
+    EngineVerdictReason.NO_INVARIANTS: "nothing to check",
+    EngineVerdictReason.NOT_RECOVERED: "not recovered",
+    EngineVerdictReason.OUTSIDE_RADIUS: "unexpected outage",
+    EngineVerdictReason.POWER_ON_UNKNOWN: "power-on setting",
+    EngineVerdictReason.SAME_TEST: "same test",
+    EngineVerdictReason.STOP_CONDITION: "stop condition",
+    EngineVerdictReason.FIRST_BOOT: "first boot",
+    EngineVerdictReason.SLOW_REBOOT: "slow reboot",
+    EngineVerdictReason.NOT_HEALED: "no self-recovery",
+    EngineVerdictReason.LEFT_BEHIND: "left behind",
+    EngineVerdictReason.NOT_REVERTED: "not reverted",
+}
+"""What people read instead of the stored name of a judgement that did not pass."""
+_LEADING_NAME = re.compile(r"^[a-z-]+(?= \[)")
+
+
+def with_plain_name(text: str) -> str:
+    """Replace the stored name in a text that begins with ``NAME [TARGET]`` by plain words."""
+    return _LEADING_NAME.sub(lambda name: PLAIN_NAMES.get(name[0], name[0]), text)

@@ -52,23 +52,16 @@ def proposed_units(services: HostServices, fault: str, clients: Clients) -> tupl
     return tuple(map(services.consent_name, used)) or ((ALL,) if chosen else ())
 
 
-def describe_untried(
-    hosts: Iterable[HostServices], fault: str, tried: Collection[ServiceTarget]
-) -> str:
-    """Return a line with the services that no drill of a fault has tried, or an empty string."""
-    parts = []
-    for services in hosts:
-        untried = [
-            service.short_name
-            for service in services.running
-            if service.programs
-            and not service.runner
-            and protected_class(service) != names.SYSTEM
-            and service.target_on(services.host) not in tried
-        ]
-        if untried:
-            parts.append(f"on {services.host}: {', '.join(untried)}")
-    return f"{fault} {'; '.join(parts)}" if parts else ""
+def untried_services(services: HostServices, tried: Collection[ServiceTarget]) -> list[str]:
+    """Return the names of a host's services that could be drilled, and are not in ``tried``."""
+    return [
+        service.short_name
+        for service in services.running
+        if service.programs
+        and not service.runner
+        and protected_class(service) != names.SYSTEM
+        and service.target_on(services.host) not in tried
+    ]
 
 
 def _ranked(host: str, services: Iterable[HostService], clients: Clients) -> list[HostService]:

@@ -263,7 +263,8 @@ class ForecastScore(Record):
         if not self.scored_count:
             text = "no recovery time could be compared with a forecast"
         elif self.scored_count == 1:
-            text = f"{self.hit_count} of 1 recovery time was within the forecast range"
+            relation = "within" if self.hit_count else "outside"
+            text = f"the recovery time was {relation} the forecast range"
         else:
             share = f"{self.hit_count} of {self.scored_count}"
             text = f"{share} recovery times were within the forecast range"

@@ -58,6 +58,11 @@ def has_interval(expectation: ExplainedForecast) -> bool:
     return forecast is not None and any(item.back for item in forecast.returns)
 
 
+def predicts_loss(forecast: Forecast) -> bool:
+    """Return whether any host or service is expected not to come back."""
+    return any(item.basis is ForecastBasis.NEVER for item in forecast.returns)
+
+
 def headline(expectation: ExplainedForecast) -> str:
     """Summarise how many subjects go down, when the last is back, and the data behind that."""
     forecast = _printable_forecast(expectation)

@@ -33,6 +33,7 @@ from allure_commons.utils import md5, represent
 from blackstart.drills.safety.drill_cache import READ_ERRORS
 from blackstart.drills.safety.scenario_id import function_of
 from blackstart.model.results.questions import TITLES
+from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill import allure_steps
@@ -187,7 +188,8 @@ def write_result(directory: Path, results: Path) -> None:
     result.descriptionHtml = annotations.description_html
     if summary.verdict is not Verdict.PASS:
         causes = list_causes(recorded, summary) if summary.verdict is Verdict.FAIL else ()
-        result.statusDetails = StatusDetails(message="\n".join(causes) or summary.reason)
+        message = "\n".join(causes) or with_plain_name(summary.reason)
+        result.statusDetails = StatusDetails(message=message)
     # Drills of earlier versions have only the ID of their parameters.
     default = {"node": represent(parameter)} if parameter else {}
     parameters = annotations.pytest_parameters or default

@@ -7,10 +7,9 @@ from dataclasses import dataclass
 
 from blackstart.model.faults.strength import INSIDE_LIMITS
 from blackstart.model.repairs.display import append_fix
-from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import EngineVerdictReason, with_plain_name
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
@@ -145,8 +144,8 @@ def warnings_of(summary: DrillSummary) -> Iterator[str]:
             )
 
 
-def describe_gaps(summaries: Iterable[DrillSummary], *, everything: bool = False) -> Iterator[str]:
-    """Yield what these drills did not compare, once: a line for each host, or for each gap."""
+def describe_gaps(summaries: Iterable[DrillSummary]) -> Iterator[str]:
+    """Yield a line for each item that any of these drills did not compare."""
     by_host: dict[str, dict[str, str]] = {}
     for summary in summaries:
         for host in summary.hosts:
@@ -156,8 +155,7 @@ def describe_gaps(summaries: Iterable[DrillSummary], *, everything: bool = False
             named = ((gap, gap.partition(": ")[0]) for gap in host.uncompared)
             own |= {gap: name for gap, name in named if name not in known}
     for name, gaps in by_host.items():
-        texts = ComparisonCoverage(not_compared=tuple(gaps)).describe_gaps(everything=everything)
-        yield from (f"{name}: {text}" for text in texts)
+        yield from (f"{name}: not compared: {gap}" for gap in gaps)
 
 
 def recovery_s(recorded: RecordedDrill, summary: DrillSummary) -> float | None:
@@ -185,7 +183,7 @@ def follow_up_times(recorded: RecordedDrill, summary: DrillSummary) -> list[str]
 def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
     """Return the reason of a verdict, after any open fault; for a pass, the recovery time."""
     if summary.open_faults:
-        return f"NOT REVERTED: {', '.join(summary.open_faults)}: {summary.reason}"
+        return f"NOT REVERTED: {', '.join(summary.open_faults)}: {with_plain_name(summary.reason)}"
     if summary.verdict is Verdict.PASS:
         took_s = None if summary.twin else recovery_s(recorded, summary)
         text = "everything recovered"
@@ -198,7 +196,7 @@ def explain_verdict(recorded: RecordedDrill, summary: DrillSummary) -> str:
             text += f"; no recovery time, because {explain_missing_time(summary)}"
         permitted = (str(item) for item in summary.workloads if item.data and item.data.lost)
         return "; ".join((text, *["seen from inside"] * summary.strength.from_inside, *permitted))
-    return summary.reason
+    return with_plain_name(summary.reason)
 
 
 def describe_still_down(recorded: RecordedDrill) -> str:
@@ -211,7 +209,7 @@ def list_causes(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
     """Return each result behind a drill's verdict with its fix, beginning with its reason."""
     results = summary.judgements_with(summary.verdict)
     causes = root_causes_first(results, recorded.subjects, summary.probes)
-    return [f"{item.name} [{item.target}]: {item.reason}" for item in causes]
+    return [with_plain_name(f"{item.name} [{item.target}]: {item.reason}") for item in causes]
 
 
 def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]:
@@ -221,7 +219,7 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
             for reason in summary.not_permitted
         )
         yield from (
-            f"{item.name} [{item.target}]: {item.reason}"
+            with_plain_name(f"{item.name} [{item.target}]: {item.reason}")
             for item in summary.judgements_with(summary.verdict)[:MOST]
             if summary.verdict is not Verdict.PASS
         )
@@ -240,7 +238,6 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
     if len(wrong) > MOST:
         yield f"{len(wrong) - MOST} more are listed below"
     if ids := " ".join(finding_ids(summary) if summary.verdict is Verdict.FAIL else ()):
-        assign = recorded.command_line(f"findings assign OWNER {ids} --due DAY")
-        yield f"assign an owner and a due date: {assign}"
+        yield f"after the repair: {recorded.command_line(f'findings repaired {ids}')}"
     elif summary.verdict is Verdict.UNPROVEN and not summary.plan_only:
         yield "run the drill again, because this one is unproven"

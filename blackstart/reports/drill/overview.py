@@ -127,7 +127,7 @@ def page(contents: ReportContents, allure: AllureLinks, now: datetime) -> str:
         _fill_drill_card(card, drill, allure, brief=len(contents.drills) >= BRIEF_FROM)
         if name in lines and len(lines[name].attempts) > 1:
             _add_past_runs(SubElement(card, "section"), lines[name], with_times=is_real)
-    if gaps := [*describe_gaps(summaries, everything=True)]:
+    if gaps := [*describe_gaps(summaries)]:
         bullet_list(collapsed(body, f"What these drills did not compare ({len(gaps)})"), gaps)
     for site in contents.sites:
         runs.add_twin_results(body, site.status.history.twins if site.status else ())

@@ -24,12 +24,12 @@ from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results import offline
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK, FAILOVER
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import EngineVerdictReason, with_plain_name
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.site_kind import CONTAINER, TWIN_LIMITS, SiteKind
 from blackstart.model.site.without_ssh import WATCHED_ONLY
 from blackstart.model.values.durations import format_duration
-from blackstart.model.values.text import count
+from blackstart.model.values.text import count, join_with_and
 from blackstart.predict.forecast import report as forecast
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.reports.colours import COLOURS
@@ -57,7 +57,6 @@ from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12
-GAPS = "gaps"
 _LABEL_STYLES = {
     **dict.fromkeys(("pass", "ready"), COLOURS[Verdict.PASS]),
     **dict.fromkeys(("fail", "failed", "down", "open", "error"), COLOURS[Verdict.FAIL]),
@@ -166,7 +165,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         yield LabelledOutputLine("outages", _describe_outages(summary))
         yield LabelledOutputLine("changes", _describe_changes(summary))
     if (score := forecast.measured_score(summary.score)) is not None:
-        yield LabelledOutputLine("forecast", forecast.format_score(score), brief=True)
+        yield LabelledOutputLine("forecast", forecast.format_score(score))
     elif summary.plan_only and summary.forecast is not None:
         yield LabelledOutputLine(
             "forecast", forecast.headline(ExplainedForecast(forecast=summary.forecast))
@@ -221,7 +220,7 @@ def _describe_outcome(summary: DrillSummary) -> str:
     if summary.several is not None and summary.has_inherited_verdict:
         return f"the cause is listed with drill {summary.several.number_of(summary.decided_in)}"
     if not summary.complete or not summary.invariants:
-        return summary.reason
+        return with_plain_name(summary.reason)
     causes = {item.name for item in summary.judgements_with(summary.verdict)}
     if causes == {EngineVerdictReason.SCENARIO}:
         is_failure = summary.verdict is Verdict.FAIL
@@ -238,10 +237,7 @@ def _strength_lines(summary: DrillSummary, fault: str) -> Iterator[LabelledOutpu
         yield LabelledOutputLine(
             "strength", f"{fault} with {summary.formatted_strength}", brief=True
         )
-        yield from (
-            LabelledOutputLine("untested", aspect, brief=True)
-            for aspect in summary.strength.untested
-        )
+        yield from (LabelledOutputLine("untested", aspect) for aspect in summary.strength.untested)
 
 
 def _monitor_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
@@ -263,7 +259,7 @@ def _effect_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
     if late_block := describe_late_block(summary):
         yield LabelledOutputLine("block", late_block, brief=True)
     if unmeasured := describe_unmeasured_loss(summary):
-        yield LabelledOutputLine("data", unmeasured, brief=True)
+        yield LabelledOutputLine("data", unmeasured)
     if summary.memory is not None:
         yield LabelledOutputLine("memory", summary.memory.describe_memory(), brief=True)
         yield LabelledOutputLine("probes", summary.memory.describe_requests(), brief=True)
@@ -306,7 +302,8 @@ def _problem_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[L
     for item in shown:
         key = item.verdict, item.problem, item.fix
         places = item.evidence if item.name == EngineVerdictReason.SCENARIO else ()
-        by_reason.setdefault(key, []).append(" at ".join((f"{item.name} [{item.target}]", *places)))
+        name = with_plain_name(f"{item.name} [{item.target}]")
+        by_reason.setdefault(key, []).append(" at ".join((name, *places)))
     for (verdict, problem, fix), names in by_reason.items():
         yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
         if fix:
@@ -368,9 +365,7 @@ def _host_lines(summary: DrillSummary) -> Iterator[LabelledOutputLine]:
         if text := passed.get(host.host, counts):
             is_news = not text.endswith(" came back") or host.host.startswith(COPY_OF)
             yield LabelledOutputLine("hosts", f"{host.host}: {text}", brief=is_news)
-    yield from (
-        LabelledOutputLine(GAPS, text) for text in describe_gaps([summary], everything=True)
-    )
+    yield from (LabelledOutputLine("gaps", text) for text in describe_gaps([summary]))
 
 
 def _with_details(text: str, parts: list[str]) -> str:
@@ -537,7 +532,7 @@ class BriefProgressPrinter(DrillObserver):
     - ``finish``: called after each drill; waits until all output is shown.
     - ``status``: receives the text for a live progress line.
     - ``reported``: the causes that earlier drills of this run have already printed.
-    - ``summaries``: receives each drill's summary, so that the run can list its gaps once.
+    - ``summaries``: receives each drill's summary by directory, for the end of the run.
     """
 
     now: Callable[[], float]
@@ -545,7 +540,7 @@ class BriefProgressPrinter(DrillObserver):
     finish: Callable[[], None] = lambda: None
     status: Callable[[str], None] = lambda _: None
     reported: set[str] = field(default_factory=set)
-    summaries: list[DrillSummary] = field(default_factory=list)
+    summaries: dict[Path, DrillSummary] = field(default_factory=dict)
     _began: float | None = None
     _written_at: float = 0.0
     _has_booted: bool = False
@@ -584,8 +579,6 @@ class BriefProgressPrinter(DrillObserver):
             ):  # without the time left, which would go stale
                 self.status(text.partition(" (")[0])
             self._write_timed(text)
-        elif note.kind is ProgressMessageKind.FORECAST and note.data.get("timed"):
-            self._write_timed(text)
         elif note.kind is ProgressMessageKind.PROGRESS:
             self.status(text)
             if self.now() - self._written_at >= EVERY_S:
@@ -595,7 +588,7 @@ class BriefProgressPrinter(DrillObserver):
         """Write the result. An unreadable journal is reported and raises no error."""
         try:
             summary = stored_summary(directory)
-            self.summaries.append(summary)
+            self.summaries[directory] = summary
             for line in brief_result_lines(summary, directory, self.reported):
                 self.write(line)
             self.reported.update(summary.refused[:MOST_BLOCKERS], summary.not_permitted)
@@ -615,9 +608,10 @@ class BriefProgressPrinter(DrillObserver):
 
 @dataclass
 class FaultPlanPrinter(DrillObserver):
-    """A drill observer for ``--plan``: writes the fault, its impact, and the guards' results.
+    """A drill observer for ``--plan``: writes the fault, its impact, and each warning and refusal.
 
-    Unless it ``is_verbose``, it only counts the guards whose result is routine or was ``reported``.
+    Unless it ``is_verbose``, one line stands for the passed guards, the untested cases and the
+    forecast. A guard's warning is written once in a run, and then added to ``reported``.
     """
 
     write: Callable[[str], None]
@@ -639,27 +633,20 @@ class FaultPlanPrinter(DrillObserver):
         elif note.kind is ProgressMessageKind.BLAST_RADIUS:
             self.write(format_line("impact", _describe_impact(note)))
         elif note.kind in (ProgressMessageKind.STRENGTH, ProgressMessageKind.UNTESTED):
-            self.write(format_line(note.kind.value, text))
-        elif note.kind not in (
-            ProgressMessageKind.GUARD_REFUSED,
-            ProgressMessageKind.FORECAST_DETAIL,
-            ProgressMessageKind.FORECAST,
-        ):
+            if self.is_verbose or note.kind is ProgressMessageKind.STRENGTH:
+                self.write(format_line(note.kind.value, text))
+        elif note.kind not in (ProgressMessageKind.GUARD_REFUSED, ProgressMessageKind.FORECAST):
             self.write(format_line("", text))
 
     def _write_guard(self, note: ProgressMessage) -> None:
-        if self.is_verbose or not (note.data.get("routine") or note in self.reported):
+        if self.is_verbose or (note.data.get("is_warning") and note not in self.reported):
             self.write(format_line("guard", note))
             self.reported.add(note)
         else:
             self._unlisted_guards.add(note.data["guard"])
 
     def drill_end(self, directory: Path) -> None:
-        """Write the forecast, and each refusal that has not been reported yet."""
-        if self._unlisted_guards:
-            others = count(len(self._unlisted_guards), "more guard")
-            self.write(format_line("guard", f"{others} did not object; -v lists them"))
-            self._unlisted_guards.clear()
+        """Write the forecast or what was left out, and each refusal that is new in this run."""
         try:
             summary = stored_summary(directory)
         except BlackstartError as error:
@@ -668,15 +655,23 @@ class FaultPlanPrinter(DrillObserver):
             for line in self._result_lines(summary):
                 self.write(line)
             self.reported.update(summary.refused)
+        self._unlisted_guards.clear()
         self.finish()
 
     def _result_lines(self, summary: DrillSummary) -> Iterator[str]:
         if summary.forecast is not None:
             expected = ExplainedForecast(forecast=summary.forecast)
-            timed = forecast.has_interval(expected)
-            yield format_line("downtime", forecast.headline(expected))
-            for block in forecast.detail_blocks(expected, everything=timed):
+            if self.is_verbose or forecast.predicts_loss(summary.forecast):
+                yield format_line("downtime", forecast.headline(expected))
+            blocks = forecast.detail_blocks(expected, everything=forecast.has_interval(expected))
+            for block in blocks if self.is_verbose else ():
                 yield from (format_line(label, text) for label, text in block)
+        if self._unlisted_guards:
+            hidden = ["them", *["the forecast"] * (summary.forecast is not None)]
+            if untested := summary.strength.untested:
+                hidden.append(count(len(untested), "untested case"))
+            guards = count(len(self._unlisted_guards), "safety check")
+            yield format_line("guards", f"{guards} passed; -v shows {join_with_and(hidden)}")
         for reason in summary.refused:
             if reason not in self.reported:
                 yield format_line("refused", reason)

@@ -11,12 +11,13 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.colours import COLOURS
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.strengths import describe_settings
-from blackstart.reports.findings.tracked_finding import FindingState, TrackedFinding
+from blackstart.reports.findings.tracked_finding import VERIFY, FindingState, TrackedFinding
 from blackstart.runtime.invocation import blackstart_command
 
 MOST = 5
@@ -147,7 +148,6 @@ def _format_finding_counts(book: FindingStore, inventory: Inventory, today: date
         "awaiting a retest": sum(item.state is FindingState.REPAIRED for item in active),
         "overdue": len(overdue_findings(book, inventory, today)),
         "accepted": len(book.open_findings) - len(active),
-        "without an owner": sum(not item.owner for item in active),
     }
     parts = (f"{count} {label}" for label, count in counts.items() if count)
     return ", ".join([f"{len(book.open_findings)} open", *parts])
@@ -164,7 +164,7 @@ def _build_findings_table(
         due = f"{item.due}{' OVERDUE' * late}" if item.due else "-"
         table.add_row(
             item.id,
-            Text(item.name),
+            Text(item.name if item.source == VERIFY else with_plain_name(item.name)),
             item.state.label,
             f"{item.since:%Y-%m-%d}",
             Text(item.owner or "-"),

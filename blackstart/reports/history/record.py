@@ -20,7 +20,7 @@ from blackstart.errors import JournalError
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.service_outages import HostOutages, Measure
-from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.results.reasons import EngineVerdictReason, with_plain_name
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.inventory import Inventory
@@ -221,8 +221,8 @@ class DrillHistoryEntry(Record):
     @property
     def qualified_reason(self) -> str:
         """The reason for the verdict, after the fault's strength if it has one."""
-        strength = self.strength.describe()
-        return f"with {strength}: {self.reason}" if strength else self.reason
+        strength, reason = self.strength.describe(), with_plain_name(self.reason)
+        return f"with {strength}: {reason}" if strength else reason
 
     def disproves(self, failure: DrillHistoryEntry) -> bool:
         """Return whether this drill passed, and was at least as strong as a failed one."""

@@ -14,8 +14,10 @@ from pathlib import Path
 
 from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.errors import BlackstartError
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
+from blackstart.reports.findings.drill_runs import read_summary
 from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.runtime.directories import ALLURE_RESULTS, DRILL_LOG
@@ -89,8 +91,13 @@ class DrillRun:
         else:
             self._write_report_without_allure()
         log = self.reports / DRILL_LOG
-        if log.is_file() and log.stat().st_mtime >= int(self._started_at):
+        is_fresh = log.is_file() and log.stat().st_mtime >= int(self._started_at)
+        if is_fresh and not self._has_passed():
             _print_labelled("log", str(log))
+
+    def _has_passed(self) -> bool:
+        summaries = map(read_summary, self.list_new_drills())
+        return all(summary and summary.verdict is Verdict.PASS for summary in summaries)
 
     def _write_report_without_allure(self) -> None:
         from blackstart.reports.drill.allure import render_without_allure

@@ -11,6 +11,7 @@ from pathlib import Path
 from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.text import count
@@ -147,13 +148,13 @@ def _causes_and_fixes(
     if summary.verdict is Verdict.FAIL:
         results = run_of_drill(summary, recorded.directory, inventory).said
         return {
-            f"{name} [{target}]: {cause.problem}": cause.fix
+            with_plain_name(f"{name} [{target}]: {cause.problem}"): cause.fix
             for (name, target), result in results.items()
             for cause in result.causes.values()
         }
     unproven = summary.judgements_with(Verdict.UNPROVEN)
     own = [item for item in unproven if not repeats_comparison(item)] or unproven
-    reasons = (f"{item.name} [{item.target}]: {item.reason}" for item in own)
+    reasons = (with_plain_name(f"{item.name} [{item.target}]: {item.reason}") for item in own)
     return dict.fromkeys((*summary.refused, *reasons), "")
 
 

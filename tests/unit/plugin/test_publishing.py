@@ -191,14 +191,14 @@ def test_only_an_unattended_run_notifies_and_only_once(
     assert len(heartbeat_monitor.got) == expected, ran.said
 
 
-def test_plan_lists_only_the_guards_with_new_evidence(tmp_path):
+def test_plan_lists_a_warning_once_and_the_passed_guards_only_if_verbose(tmp_path):
     make_project(tmp_path)
-    ran = run(tmp_path, *PYTEST, "--plan", "-k", "healthy or lost")
-    guards = re.findall(r"^guard +([a-z-]+):", ran.said, re.MULTILINE)
+    plan = (*PYTEST, "--plan", "-k", "healthy or lost")
+    brief, verbose = run(tmp_path, *plan).said, run(tmp_path, *plan, "-v").said
 
-    assert guards.count("quorum") == guards.count("blockers") == 1
-    assert not {"ups", "consent"}.intersection(guards)
-    assert ran.said.count("more guards did not object") == 2
+    assert re.findall(r"^guard +([a-z-]+):", brief, re.MULTILINE) == ["blockers"]
+    assert brief.count("safety checks passed") == verbose.count("quorum: passed") == 2
+    assert ("downtime" in brief, "downtime" in verbose) == (False, True)
 
 
 def test_twin_report_is_written_outside_the_sandbox_and_not_published(pytester, monkeypatch):

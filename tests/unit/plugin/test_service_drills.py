@@ -86,7 +86,7 @@ def test_unreachable_host_is_unproven_even_if_a_keyword_names_a_service(
 def test_misspelt_name_is_refused_and_untried_services_are_listed(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
-    result = run(pytester, a1={"units": ["ngnix"]})
+    result = run(pytester, "-v", a1={"units": ["ngnix"]})
     assert result.ret == 3
     result.stdout.fnmatch_lines(["*did you mean nginx*"])
     result.stdout.fnmatch_lines(["not tried service-restart on a1: docker, nginx, postgresql@*"])

@@ -194,7 +194,7 @@ def test_accepted_finding_is_not_overdue(rack: Inventory) -> None:
         print_findings(console, book, inventory, TODAY, everything=False)
         headlines.append(console.file.getvalue().splitlines()[0])
     assert headlines == [
-        "CRITICAL  findings of rack: 1 open, 1 critical, 1 without an owner",
+        "CRITICAL  findings of rack: 1 open, 1 critical",
         "ON TIME  findings of rack: 1 open, 1 accepted",
     ]
     assert not known.model_copy(update={"due": TODAY}).is_overdue(rack, TODAY)
@@ -225,12 +225,12 @@ def test_findings_command_assigns_an_owner_and_reports_overdue_findings(
     one, other = (item.id for item in load_current_findings(made, "rack").findings)
     code, text = run("list")
     assert code == 0
-    assert text.startswith("CRITICAL  findings of rack: 2 open, 2 critical, 2 without an owner\n")
+    assert text.startswith("CRITICAL  findings of rack: 2 open, 2 critical\n")
     code, text = run("assign", "anna", one[:6], "--due", "2026-02-01")
     assert (code, text.endswith("anna, 2026-02-01\n")) == (0, True)
     assert run("due", "2999-01-01", other)[0] == 0
     code, text = run("list", "--json", "out.json")
-    assert (code, "2 open, 2 critical, 1 overdue, 1 without an owner" in text) == (1, True)
+    assert (code, "2 open, 2 critical, 1 overdue" in text) == (1, True)
     assert "2026-02-01 OVERDUE" in text
     told = json.loads(Path("out.json").read_text())
     assert [(it["id"], it["owner"], it["overdue"]) for it in told["findings"]] == [

@@ -132,7 +132,7 @@ def test_every_view_reports_the_stronger_failure(site: StoredSite, tmp_path: Pat
     assert past(site).verdict is Verdict.FAIL
     headline = read_status(INVENTORY, past(site), site.drills).headline
     assert headline.text == "File server outage on nas failed"
-    assert headline.detail.startswith("with duration=5m protocols=nfs: came-back [app]: ledger")
+    assert headline.detail.startswith("with duration=5m protocols=nfs: recovery [app]: ledger")
     assert "a weaker drill passed 2026-01-03" in render_page([INVENTORY], site.drills)
     write_metrics(INVENTORY, site.drills, tmp_path / "home.prom")
     metrics = (tmp_path / "home.prom").read_text()

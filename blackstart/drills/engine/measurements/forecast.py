@@ -17,7 +17,7 @@ from blackstart.errors import describe_error
 from blackstart.model.results.verdict import Judgement
 from blackstart.predict.forecast.expectation import NOT_MADE, SCORED, ExplainedForecast
 from blackstart.predict.forecast.model import STEP
-from blackstart.predict.forecast.report import has_interval, notes
+from blackstart.predict.forecast.report import notes
 
 
 @dataclass
@@ -54,11 +54,8 @@ class ForecastRecorder(Measurement):
             self.log.write(NOT_MADE, reason=expectation.error)
         else:
             self.log.write(STEP, **expectation.forecast.model_dump(mode="json"))
-        self.log.note(
-            ProgressMessage(lines[0], ProgressMessageKind.FORECAST, timed=has_interval(expectation))
-        )
-        for line in lines[1:]:
-            self.log.note(ProgressMessage(line, ProgressMessageKind.FORECAST_DETAIL))
+        for line in lines:
+            self.log.note(ProgressMessage(line, ProgressMessageKind.FORECAST))
 
     def judge(self, evidence: DrillEvidence) -> tuple[Judgement, ...]:
         """Allow ``close`` to score the forecast, which never affects the verdict."""

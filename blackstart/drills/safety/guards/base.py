@@ -111,14 +111,10 @@ class SafetyGuardContext:
 
 @dataclass(frozen=True, slots=True)
 class SafetyGuardApproval:
-    """A guard's approval, with its evidence or, if ``is_unproven``, with why there is none.
-
-    ``applies`` is false if the guard has nothing to check for this fault or site.
-    """
+    """A guard's approval, with its evidence or, if ``is_unproven``, with why there is none."""
 
     because: str
     is_unproven: bool = False
-    applies: bool = True
 
 
 class PermissionRefusalMessage(str):
@@ -161,12 +157,11 @@ class SafetyGuardResult:
     waived: str | None = None
     because: str = ""
     is_unproven: bool = False
-    applies: bool = True
 
     @property
-    def is_routine(self) -> bool:
-        """Whether the guard passed, and found nothing about this drill that is worth reading."""
-        return self.refusal is None and not (self.because and self.applies)
+    def is_warning(self) -> bool:
+        """Whether the guard was waived, or has no evidence for its approval."""
+        return self.refusal is not None or self.is_unproven
 
     @property
     def blocks_drill(self) -> bool:

@@ -108,13 +108,13 @@ class FailoverMemoryGuard:
         """Refuse if a guest that would fail over fits on no remaining node."""
         down = set(request.members_down)
         if not down:
-            return SafetyGuardApproval("no Proxmox node goes down", applies=False)
+            return SafetyGuardApproval("no Proxmox node goes down")
         ha = request.site.cluster.high_availability()
         if ha.value is None:
             return unreadable_refusal("which guests fail over", ha)
         moving = [guest.sid for guest in active_ha_guests(ha.value, down)]
         if not moving:
-            return SafetyGuardApproval("no guest fails over", applies=False)
+            return SafetyGuardApproval("no guest fails over")
         if kind_of(request.plan.fault).takes_all_down:
             return SafetyGuardApproval("no node is left to fail over to")
         return self._check_failover_fits(request, moving)

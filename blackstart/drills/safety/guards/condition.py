@@ -236,8 +236,7 @@ class GuestsUnlockedGuard:
         ]:
             return f"{'; '.join(locked)}; unlock a guest only if no task is still working on it"
         return SafetyGuardApproval(
-            f"no affected guest is locked ({len(request.impact.guests)} checked)",
-            applies=bool(request.impact.guests),
+            f"no affected guest is locked ({len(request.impact.guests)} checked)"
         )
 
 

@@ -285,9 +285,7 @@ class MaintenanceWindowGuard:
         """Refuse outside the window, or if it closes before the drill's budget is used up."""
         window = request.site.inventory.window
         if window is None:
-            return SafetyGuardApproval(
-                "the inventory declares no maintenance window", applies=False
-            )
+            return SafetyGuardApproval("the inventory declares no maintenance window")
         declared = (
             f"{', '.join(window.days)} {window.opens:%H:%M}-{window.closes:%H:%M} {window.timezone}"
         )

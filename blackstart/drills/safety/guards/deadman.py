@@ -18,7 +18,7 @@ class DeadManStorageGuard:
         """Refuse if the timer's files or its lease could not be written."""
         deadman = request.plan.deadman
         if deadman is None:
-            return SafetyGuardApproval("this fault needs no dead-man timer", applies=False)
+            return SafetyGuardApproval("this fault needs no dead-man timer")
         if problems := request.site.deadmen.storage_problems(deadman.host, request.plan.undo):
             return (
                 f"{deadman.host} cannot store the dead-man timer that would undo the fault: "

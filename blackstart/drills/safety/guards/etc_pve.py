@@ -29,7 +29,7 @@ class EtcPveBackupGuard:
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if the declared backup is missing or old, or no usable copy can be made."""
         if not request.members_down:
-            return SafetyGuardApproval("no Proxmox node goes down", applies=False)
+            return SafetyGuardApproval("no Proxmox node goes down")
         declared = request.site.inventory.backups.etc_pve
         return (
             _check_copy_possible(request)

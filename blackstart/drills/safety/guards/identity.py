@@ -50,8 +50,7 @@ class GuestIdsMatchGuard:
         return SafetyGuardApproval(
             f"every affected guest matches the inventory ({len(touched)} checked)"
             if touched
-            else "no guest is affected",
-            applies=bool(touched),
+            else "no guest is affected"
         )
 
     def _identity_mismatches(

@@ -60,4 +60,4 @@ def refuse_remote_writes(request: SafetyGuardContext, cut: InternetCut) -> Guard
         text = f"not checked: the mounts of {target}, which has no login"
         return SafetyGuardApproval(text, is_unproven=True)
     text = f"{target} writes to no mount outside the site"
-    return SafetyGuardApproval(text, applies=bool(cut.remote_mounts))
+    return SafetyGuardApproval(text)

@@ -30,7 +30,7 @@ class MaasConfigurationGuard:
             if _restarts_maas(request, host)
         ]
         if not hosts or site.rejected_configs is None:
-            return SafetyGuardApproval("this fault restarts no real MAAS", applies=False)
+            return SafetyGuardApproval("this fault restarts no real MAAS")
         errors = [
             f"{message} ({unit} on {host})"
             for host in hosts

@@ -106,7 +106,7 @@ class UpsOnMainsGuard:
         """Refuse if a declared UPS is on battery, offers no protection, or cannot be read."""
         inventory = request.site.inventory
         if not inventory.supplies:
-            return SafetyGuardApproval("no UPS is declared", applies=False)
+            return SafetyGuardApproval("no UPS is declared")
         statuses = {
             label: request.site.circumstances.ups_status(*query)
             for label, query in ups_queries(inventory).items()

@@ -45,7 +45,7 @@ class NoOpenWritesGuard:
             return refuse_remote_writes(request, cut)
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
-            return SafetyGuardApproval("the fault is not an outage of a NAS", applies=False)
+            return SafetyGuardApproval("the fault is not an outage of a NAS")
         inventory, outage = request.site.inventory, _outage_of(request, scope)
         required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
         hosts, query = list(required), None

@@ -39,7 +39,7 @@ class PowerControlGuard:
         """Refuse if the BMC or power switch is not declared, does not respond or reports off."""
         plan = request.plan
         if not plan.needs_out_of_band:
-            return SafetyGuardApproval("this fault needs no BMC or power switch", applies=False)
+            return SafetyGuardApproval("this fault needs no BMC or power switch")
         for host in plan.nodes_down or (plan.target,):
             problem = self._find_problem(request, host)
             if problem is not None:

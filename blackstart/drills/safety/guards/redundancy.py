@@ -41,7 +41,7 @@ class ClustersSurviveGuard:
         return (
             refusal
             or refuse_remote_members(request)
-            or SafetyGuardApproval(texts or "no cluster loses a member", applies=bool(texts))
+            or SafetyGuardApproval(texts or "no cluster loses a member")
         )
 
 

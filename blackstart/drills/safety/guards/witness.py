@@ -30,9 +30,7 @@ class PowerOnGuaranteedGuard:
         if kind_of(plan.fault).stays_off:
             return self._require_attendance(request)
         if not kind_of(plan.fault).takes_all_down:
-            return SafetyGuardApproval(
-                "no machine is left switched off, so nobody needs to attend", applies=False
-            )
+            return SafetyGuardApproval("no machine is left switched off, so nobody needs to attend")
         return self._check_cold_start(request)
 
     def _check_cold_start(self, request: SafetyGuardContext) -> GuardResult:

@@ -18,6 +18,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from blackstart.model.hosts.units import mount_unit
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import display_name
@@ -318,10 +319,12 @@ def _running(
 
     A running unit in ``targets`` counts even if it is part of systemd, or starts on demand.
     """
+    compared_mounts = set(map(mount_unit, state.mounts.value or ()))
     for manager in filter(None, (*(state.user_units.value or {}).values(), state.units.value)):
         triggered = manager.triggers
         for name, unit in manager.units.items():
-            is_service = name.endswith((".service", ".mount")) and not _PLUMBING.fullmatch(name)
+            is_service = name.endswith(".service") and not _PLUMBING.fullmatch(name)
+            is_service = is_service or name in compared_mounts
             is_lasting = unit.is_up and (name not in triggered or unit.file == "enabled")
             is_steady = is_service and is_lasting and should_stay_active(name, manager.units)
             if is_steady or (unit.is_up and name in targets):

@@ -179,7 +179,7 @@ def test_refused_controller_removes_only_its_own_leases(lab, host):
 def test_plan_and_unarmed_drill_only_read(lab, options):
     lab.acquire("server", **options)
     assert not lab.leased_hosts()
-    assert lab.harness.watcher.notes == ["lease: passed: read on db, app, and not taken"]
+    assert lab.harness.watcher.notes == ["lease: passed: no other drill is running on db, app"]
     lab.write("app", LEASE, FOREIGN_LEASE)
     with pytest.raises(Refusal, match="app is locked"):
         lab.acquire("laptop", **options)

@@ -136,7 +136,7 @@ def test_exclusion_that_matches_nothing_is_a_warning(tmp_path, units):
     steps = [RestartUnitStep(unit="nginx.service")]
     result = result_on(tmp_path, stock_host(), steps, units=units, exclude_units=excluded)
     assert "matches no running service on a1 for jellyfin; check" in result.display_text
-    assert not result.is_routine
+    assert result.is_warning
     assert result.blocks_drill == (units == ("cron",))
 
 
@@ -145,7 +145,7 @@ def test_plan_that_stops_all_users_of_an_excluded_unit_is_refused(tmp_path):
     host.unit("camera", "cam", StopWhenUnneeded="yes", WantedBy="viewer.service recorder.service")
     steps = [StopUnitStep(unit=f"{name}.service") for name in ("viewer", "recorder")]
     keys = {"fault": "service-stop", "exclude_units": ("camera",)}
-    assert result_on(tmp_path, host, steps[:1], **keys).is_routine
+    assert not result_on(tmp_path, host, steps[:1], **keys).is_warning
     assert "camera through StopWhenUnneeded=" in refusal_on(tmp_path, host, steps, **keys)
 
 

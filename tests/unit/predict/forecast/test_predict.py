@@ -431,7 +431,7 @@ def test_forecast_accuracy_counts_only_recoveries_that_were_both_forecast_and_me
     assert str(budgets) == "no recovery time could be compared with a forecast (2 had no forecast)"
     seen = {"guest/app1": measured.seen["guest/app1"], "dns/maas": measured.seen["guest/app1"]}
     assert str(score(made, measured.model_copy(update={"seen": seen}))) == (
-        "1 of 1 recovery time was within the forecast range (1 had no forecast, 1 not measured)"
+        "the recovery time was within the forecast range (1 had no forecast, 1 not measured)"
     )
 
 

@@ -1,4 +1,4 @@
-"""A GO names the last tested boot, and recommends a twin if the host has changed since."""
+"""A GO names the last tested boot, and offers a twin if the host has changed since."""
 
 import json
 import subprocess
@@ -17,13 +17,14 @@ UNCHANGED = "kernel, packages, units and images are unchanged"
 
 
 def summarise(result):
-    """Return the ``tested`` line, and whether the first next step is a twin."""
+    """Return the ``tested`` line, and whether a twin is offered after the reboot."""
     assert result.exit_code == 0
     lines = {line[:10].strip(): line[10:] for line in result.output.splitlines()}
-    return lines.get("tested"), "--twin" in lines["next"]
+    assert lines["next"].startswith("reboot nas, then: ")
+    return lines.get("tested"), "--twin" in result.output.partition("\nnext ")[2]
 
 
-def test_go_without_a_judged_boot_recommends_a_twin_first(home):
+def test_go_without_a_judged_boot_offers_a_twin(home):
     result = home.run(BEFORE)
     assert summarise(result) == ("nas: no real boot or twin has been judged yet", True)
     assert "--after reboot:nas" in result.output
@@ -57,7 +58,7 @@ def test_twin_counts_until_the_next_change(home):
     assert summarise(home.run(BEFORE))[1]
 
 
-def test_failed_boot_recommends_a_twin_after_a_repair_by_hand(home):
+def test_failed_boot_offers_a_twin_after_a_repair_by_hand(home):
     home.run("verify")
     home.broken.add(PHOTOS)
     home.reboot()
