@@ -35,12 +35,15 @@ from blackstart.errors import (
     Unproven,
     UsageError,
 )
+from blackstart.loader.edit import set_value
 from blackstart.loader.inventory import load, parse
 from blackstart.model.hypervisors.guest_address import reserved_by_mac
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.repairs.display import fix_lines
+from blackstart.model.site.consent_hint import first_reboot_hint
 from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
+from blackstart.model.site.sections import hostname
 from blackstart.model.values.encodings import encoding_of
 from blackstart.model.values.text import count
 from blackstart.observe.collect.local_machine import local_interface_to
@@ -62,7 +65,7 @@ from blackstart.observe.discover.merge import add_missing_entries
 from blackstart.observe.discover.naming import one_line
 from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
 from blackstart.observe.discover.unread_guests import find_unread_guests
-from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.secrets import resolve
 from blackstart.ui.output import new_file, write_atomically, write_new
 from blackstart.ui.terminal import echo
@@ -138,6 +141,11 @@ class _ApiConnectionOptions:
     "--sudo-password", metavar="REF", help="The sudo password of the hosts: env:NAME or file:/path."
 )
 @click.option(
+    "--site",
+    metavar="NAME",
+    help="The site's name, which drills need as --arm.  [default: from its cluster or domain]",
+)
+@click.option(
     "--compare",
     metavar="FILE",
     help="Show what this inventory lacks, and what is gone; write nothing.",
@@ -175,7 +183,7 @@ def discover(
       export PVE_TOKEN='blackstart@pve!look=...'
       blackstart discover --proxmox https://192.0.2.11:8006 --token env:PVE_TOKEN \\
           --fingerprint AB:CD:... -o inventory/home.yaml
-      blackstart discover --host root@192.0.2.21 --host root@192.0.2.22 -o inventory/home.yaml
+      blackstart discover --site home --host root@192.0.2.21 --host root@192.0.2.22 -o home.yaml
       blackstart discover --libvirt qemu+ssh://root@192.0.2.21/system -o inventory/home.yaml
       blackstart discover --ansible hosts.ini --merge inventory/home.yaml
 
@@ -185,7 +193,8 @@ def discover(
     compare, merge = given["compare"], given["merge"]
     if sum((compare is not None, merge is not None, output != STDOUT)) > 1:
         raise UsageError("give only one of --compare, --merge and -o")
-    other = compare or merge
+    other, site = compare or merge, given["site"]
+    _check_site_name(site, other)
     declared = load(Path(other)) if other is not None else None
     file = new_file(output) if output != STDOUT else None
     maas = _api_options(given, "maas", "key", "maas-") if given["maas"] or given["key"] else None
@@ -210,6 +219,8 @@ def discover(
     except Rejected as error:
         # A denied request is normally unproven (exit code 3); for discover it is a failure.
         raise BlackstartError(str(error)) from None
+    if site is not None:
+        text = set_value(text, ("site",), site)
     found = parse_discovered_inventory(text)
     for why in read.left_out:
         click.echo(f"left out: {one_line(why)}", err=True)
@@ -227,7 +238,22 @@ def discover(
         return
     write_new(text, file)
     echo(f"wrote {file}; {adopt_as_default(file)}", err=True)
-    echo(f"next: {blackstart_command('doctor', inventory=file)}", err=True)
+    with repeating_options(inventory=file):
+        if hint := first_reboot_hint(found, datetime.now(UTC).date()):
+            echo(f"the site {found.site} allows no faults yet; {hint}", err=True)
+        echo(f"next: {blackstart_command('doctor')}", err=True)
+
+
+def _check_site_name(site: str | None, existing: str | None) -> None:
+    if site is None:
+        return
+    if existing is not None:
+        raise UsageError(f"--site names a new inventory, but {existing} already has a name")
+    try:
+        hostname(site)
+    except ValueError:
+        rule = "use at most 63 lower-case letters, digits and inner hyphens"
+        raise UsageError(f"--site: {site!r} is not a valid name; {rule}") from None
 
 
 def _generate_inventory(

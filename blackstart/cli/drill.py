@@ -22,7 +22,7 @@ from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.table import kind_of
-from blackstart.model.site.consent_hint import SUGGESTED_TERM
+from blackstart.model.site.consent_hint import first_reboot_hint
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.publishing import DEFAULT_DRILLS, PARENT_REPORTS
@@ -344,23 +344,14 @@ def _simulate_if_no_machines(
 
 
 def require_consent(inventory: Inventory, file: str) -> None:
-    """Raise ``Refusal``, with an entry to add, if no host of the site consents to any fault."""
+    """Raise ``Refusal``, with a command to run, if no host of the site consents to any fault."""
     consents = (inventory.may_break(name) for name in (*inventory.nodes, *inventory.guests))
     if any(kind_of(fault).has_drill for given in consents for fault in given):
         return
-    reachable = [name for name in inventory.nodes if inventory.ssh_of(name) is not None]
-    if not reachable:
+    if (hint := first_reboot_hint(inventory, datetime.now(UTC).date())) is None:
         problem = "drills need an ssh login, but every node has `ssh: none`"
         raise Refusal([f"{problem}; add a login for a node in {file}"])
-    hosts = sorted(reachable, key=lambda name: inventory.nodes[name].role == "nas")
-    until = (datetime.now(UTC) + SUGGESTED_TERM).date()
-    raise Refusal(
-        [
-            f"no host of {inventory.site} consents to a fault yet. To allow a reboot of "
-            f"{hosts[0]}, add this line below `{hosts[0]}:` in {file}, then run the command "
-            f"again:\n    may_break: {{reboot: {{until: {until}}}}}"
-        ]
-    )
+    raise Refusal([f"no host of {inventory.site} consents to a fault yet; {hint}"])
 
 
 def wants_pytest_output(pytest_args: Sequence[str]) -> bool:

@@ -1,4 +1,4 @@
-"""``blackstart inventory``: validates an inventory offline, and sets the default site."""
+"""``blackstart inventory``: validates and edits an inventory, and sets the default site."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from blackstart.cli.inventory_edit import allow, sudo_password
 from blackstart.cli.options import JSON_PRINTED
 from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
@@ -27,9 +28,9 @@ from blackstart.runtime.shipped import resolve_shipped
 Counts = dict[str, int]
 
 
-@click.group()
+@click.group(commands=[allow, sudo_password])
 def inventory() -> None:
-    """Validate an inventory, or make it the default site.
+    """Allow a fault, validate an inventory, or set the default site.
 
     An inventory is the YAML file that describes your site (docs/reference/inventory.md).
     """

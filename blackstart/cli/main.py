@@ -20,7 +20,7 @@ from blackstart.ui.streams import ERASE_LINE, can_redraw, filter_streams, unfilt
 GROUPS: Mapping[str, Mapping[str, str]] = {
     "Set up a site": {
         "discover": "Generate an inventory from your hosts and APIs.",
-        "inventory": "Validate an inventory, or make it the default site.",
+        "inventory": "Allow a fault, validate an inventory, or set the default site.",
         "doctor": "Test the connection and login to every host, API and switch.",
         "init": "Create a starter project with an example of each extension.",
     },

@@ -7,7 +7,7 @@ import json
 import os
 import socket
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -19,6 +19,7 @@ from blackstart.drivers.ssh.connection import SshTarget
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import PASSWORDS, RootAccessMode, SudoSession
 from blackstart.drivers.timeouts import gather
+from blackstart.errors import UsageError
 from blackstart.model.outages.subjects import AT_ONCE, behind_jump_hosts, hosts_with_login
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, SshLogin
@@ -153,6 +154,26 @@ def local_sudo_login(runner: LocalCommandRunner, host: str) -> SudoLogin:
     """Return the ``SudoLogin`` of this process, which uses sudo on the local ``host``."""
     assert runner.sudo is not None
     return SudoLogin(LOCAL, user_name(), host, runner.sudo, partial(runner.privilege, host))
+
+
+@contextmanager
+def fresh_sudo_login(inventory: Inventory, host: str) -> Iterator[SudoLogin | None]:
+    """Yield a host's ``SudoLogin`` without its declared password; ``None`` if it uses no sudo.
+
+    Raises ``UsageError`` if the host has no login.
+    """
+    is_local, access = host in local_nodes(inventory), inventory.ssh_of(host)
+    if access is None:
+        raise UsageError(f"{host} has no ssh login in the inventory, so it runs no sudo")
+    access = access.model_copy(update={"sudo_password": None})
+    if is_local:
+        local = LocalCommandRunner((host,), SshRunner({}), local_sudo(access))
+        yield local_sudo_login(local, host) if local.sudo else None
+        return
+    address = (inventory.nodes.get(host) or inventory.guests[host]).address
+    target = ssh_target(access, str(address), (host, f"{host}.{inventory.domain}"))
+    with closing(SshRunner({host: target})) as runner:
+        yield sudo_login(runner, host, target) if target.sudo else None
 
 
 def prompt_for_passwords(logins: Collection[SudoLogin]) -> frozenset[str]:

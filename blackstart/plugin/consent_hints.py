@@ -1,9 +1,9 @@
-"""Collect the consents that the selected drills lack, to print one block for each host."""
+"""Collect the consents that the selected drills lack, to print one command for each."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import TYPE_CHECKING
 
 import pytest
@@ -33,10 +33,10 @@ def use_consent(
 
 
 def consent_hints(
-    config: pytest.Config, inventory: Inventory, selected: Iterable[str]
+    config: pytest.Config, inventory: Inventory, selected: Iterable[str], day: date | None = None
 ) -> Iterator[str]:
-    """Yield the block to paste for each host whose consent the selected tests lack."""
-    from blackstart.model.site.consent_hint import consent_block
+    """Yield a command for each consent that the selected tests lack, today or on ``day``."""
+    from blackstart.model.site.consent_hint import consent_command, lacks_consent
 
     functions = set(map(_function_of, selected))
     by_host: dict[str, dict[str, dict[str, Value]]] = {}
@@ -46,8 +46,11 @@ def consent_hints(
     for _, host, fault, values in config.stash.get(_USED, []):
         wanted = by_host.get(host, {}).get(fault, {})
         _merge(wanted, {name: value for name, value in values.items() if name in wanted})
+    day = day or datetime.now(UTC).date()
     for host, faults in by_host.items():
-        yield consent_block(inventory, host, faults, datetime.now(UTC).date())
+        for fault, values in faults.items():
+            if lacks_consent(inventory, host, fault, values, day):
+                yield consent_command(inventory, host, fault, values, day)
 
 
 def _merge(wanted: dict[str, Value], values: Mapping[str, Value]) -> None:

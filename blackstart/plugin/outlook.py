@@ -38,6 +38,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.without_ssh import cold_start_nodes
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
+from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
@@ -108,9 +109,12 @@ class RunPrecheckPlugin:
             text = (
                 f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
             )
+            day = datetime.fromtimestamp(item.config.getoption("outlook_at"), UTC).date()
+            if commands := list(consent_hints(item.config, self.inventory, [item.nodeid], day)):
+                text += f"; to allow it, run: {' && '.join(commands)}"
             yield RunRefusalReason(key=f"{item.name} consent", text=text)
             return
-        # No merged consent block follows an outlook, so each refusal must contain its own remedy.
+        # No list of consents follows an outlook, so each refusal must contain its own remedy.
         terms = replace(terms_of(item, is_unattended=True), use_consent=None)
         refusals = dict(_run_guards(item, fault, site, terms))
         # The remedy for `practised` is an attended run, which the other guards must admit.

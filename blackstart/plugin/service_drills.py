@@ -21,7 +21,12 @@ from blackstart.plugin.service_ids import (
     keywords_for_unread_host,
 )
 from blackstart.plugin.settings import SETTINGS
-from blackstart.plugin.targets import SERVICE_FIXTURE, describe_unusable_fault, is_selected_by_name
+from blackstart.plugin.targets import (
+    SERVICE_FIXTURE,
+    describe_unusable_fault,
+    is_selected_by_name,
+    suggest_consent,
+)
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
@@ -104,7 +109,9 @@ class ServiceDrillsPlugin:
         if first_fault != fault and wanted:
             consenting = {host for host in hosts if first_fault in self._inventory.may_break(host)}
             hosts = consenting or (hosts if is_named or self._source.consent_assumed else set())
-            reason = reason or (None if hosts else NO_FIRST_CONSENT.format(first_fault, fault))
+            if not (reason or hosts):
+                reason = NO_FIRST_CONSENT.format(first_fault, fault)
+                suggest_consent(metafunc, self._inventory, first_fault, [*wanted], whole=False)
         if reason is None and wanted and could_be_selected(metafunc.definition):
             if fault not in self._selections:
                 self._selections[fault] = self._select(fault, wanted)

@@ -117,7 +117,7 @@ class DrillSummaryPlugin:
         if quiet and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             self._display.print("result", "no scenario matches the selection, so no drill ran")
             if not (self._offline or self._config.getoption("plan")):
-                self._display.print("", "if a consent is missing, --plan prints the line to add")
+                self._display.print("", "if a consent is missing, --plan prints the command for it")
         elif replaces_progress(self._config, is_drill=True) and self._tests and not self._offline:
             self._print_count()
 

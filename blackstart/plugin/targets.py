@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 SERVICE_FIXTURE = "target_unit_or_container"
 NO_POSSIBLE_TARGET = "the inventory declares no host on which {fault} could be injected"
 NO_MAX_DURATION = "the {fault} consent of {hosts} needs a limit, such as `max_duration: 15m`"
+SUGGESTED_MAX_DURATION_S = 900.0
 NO_POWER_CONTROL = {
     "out-of-band": "{fault} needs a BMC, and no node declares one (`out_of_band:`, `ipmi:`)",
     "power-control": (
@@ -310,12 +311,17 @@ def _targets_or_skip_reason(  # noqa: PLR0911
     whole = fixture == "whole_site"
     targets = [name for name in found if _has_consent(site, name, fault, whole=whole)]
     if targets and not is_selected_by_name(metafunc.config, metafunc.definition.originalname):
-        ready = [name for name in targets if not _describe_further_consent(site, marker, name)]
+        ready = [name for name in targets if not _further_consent(site, marker, name)]
         if not (ready or consent_assumed):
-            return _describe_further_consent(site, marker, targets[0])
+            host, further = _further_consent(site, marker, targets[0])[0]
+            suggest_consent(metafunc, site, further, [host], whole=False)
+            return f"{host} does not consent to {further} under `may_break:`"
         targets = ready or targets
     if marker.kwargs.get("needs_max_duration") and not twins:
         limited = [name for name in targets if site.may_break(name)[str(fault)].max_duration]
+        for name in () if limited else (targets or found)[:1]:
+            values = {"duration": SUGGESTED_MAX_DURATION_S}
+            want_consent(metafunc.config, metafunc.definition.nodeid, name, str(fault), values)
         return limited or NO_MAX_DURATION.format(fault=fault, hosts=" or ".join(found))
     if (twins or consent_assumed) and fault is not None and not targets:
         # A twin already consents to every fault that fits it.
@@ -325,27 +331,22 @@ def _targets_or_skip_reason(  # noqa: PLR0911
         # The consent guard refuses a named target that has not consented, and prints its entry.
         targets = [name for name in found if name in targets or _is_named_target(metafunc, name)]
     if not targets and fault is not None:
-        _suggest_consent(metafunc, site, fault, list(site.nodes) if whole else found, whole=whole)
+        suggest_consent(metafunc, site, fault, list(site.nodes) if whole else found, whole=whole)
     may_lack_clients = serving == "nas" and {*found} <= {*hosting.nas_hosts_without_mounts(site)}
     if not targets and (marker.kwargs.get("optional") or may_lack_clients):
         return _missing_consent_message(fixture, str(fault))
     return targets
 
 
-def _describe_further_consent(site: Inventory, marker: pytest.Mark, target: str) -> str:
-    """Name a missing consent that a scenario needs besides that of its target to its fault."""
+def _further_consent(site: Inventory, marker: pytest.Mark, target: str) -> list[tuple[str, str]]:
+    """Return the host and fault of each missing consent, other than the scenario's main one."""
     needed = [(target, marker.kwargs.get("then"))]
     if marker.kwargs.get("at_hypervisor") and target in site.guests:
         needed.append((site.guests[target].node, marker.kwargs.get("fault")))
-    missing = (
-        f"{host} does not consent to {fault} under `may_break:`"
-        for host, fault in needed
-        if fault and fault not in site.may_break(host)
-    )
-    return next(missing, "")
+    return [(host, fault) for host, fault in needed if fault and fault not in site.may_break(host)]
 
 
-def _suggest_consent(
+def suggest_consent(
     metafunc: pytest.Metafunc, site: Inventory, fault: str, hosts: list[str], *, whole: bool
 ) -> None:
     """Suggest a consent for every host of a site-wide fault, or else for one that could give it."""
@@ -385,7 +386,7 @@ def _describe_missing_target(
 
     nodes = (name for name in candidates if name in inventory.nodes)
     if any(could_consent(inventory, name, fault) for name in nodes):
-        _suggest_consent(metafunc, inventory, fault, candidates, whole=False)
+        suggest_consent(metafunc, inventory, fault, candidates, whole=False)
         return _missing_consent_message(fixture, fault)
     return NO_POSSIBLE_TARGET.format(fault=fault)
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from ipaddress import ip_address
 from pathlib import PurePosixPath
 from typing import Annotated, Literal
@@ -29,6 +30,8 @@ from blackstart.model.hosts.open_writes import ShareProtocol
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.share_clients import ASSUMED_POD_MOUNT, assumed_pod_server, shares_of
 from blackstart.model.outages.subjects import mounts_to_probe
+from blackstart.model.site.consent_entry import PODS
+from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.hosting import consents_for_pods
 from blackstart.model.site.inventory import NfsMount
 from blackstart.model.values.printable import printable
@@ -212,8 +215,10 @@ class NasCutOffFault(NasFault):
                     )
             is_consented = share.is_pod_volume and consents_for_pods(site.inventory, self.target)
             if not is_consented and not any(map(share.is_part_of, declared)):
+                day = datetime.fromtimestamp(site.clock.wall(), UTC).date()
+                allow = consent_command(site.inventory, self.target, self.name, {PODS: True}, day)
                 remedy = (
-                    f"it is a pod's volume, so add `pods: true` to the consent to {self.name}"
+                    f"it is a pod's volume; to allow cutting those off, run: {allow}"
                     if share.is_pod_volume
                     else "add it to `mounts:`, or unmount it for the drill"
                 )

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from blackstart.runtime.invocation import inventory_file, sudo_password_command
+
 
 @dataclass(frozen=True, slots=True)
 class FindingRootCause:
@@ -64,10 +66,9 @@ def offline_node_cause(node: str) -> FindingRootCause:
 def needs_root_cause(host: str) -> FindingRootCause:
     """Return the cause for facts that cannot be read without root privileges."""
     problem = f"some facts on {host} can be read only by root"
-    fix = (
-        "let the user run sudo (for a password, set `sudo_password:` in `ssh:`), or "
-        "log in as root: `ssh: {user: root}`"
-    )
+    fix = "log in as root (`ssh: {user: root}`), or let the user run sudo"
+    if inventory_file() is not None:
+        fix += f"; if sudo needs a password, run: {sudo_password_command(host)}"
     return FindingRootCause(f"root on {host}", problem, fix)
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping
 from datetime import date
@@ -20,8 +19,6 @@ AFTER_RESTART = "after_restart"
 PODS = "pods"
 """The keys of a consent that ``extended`` takes besides the names of parameters."""
 _Percent = Annotated[str, Field(pattern=r"^[0-9]{1,3}%$", examples=["90%"])]
-_PLAIN_WORD = r"(?!(null|true|false|yes|no|on|off|y|n)$)[a-z][\w.@-]*"
-"""A name that YAML reads as text without quotes."""
 _OPTIONAL: Any = Field(default=None, exclude_if=not_)
 
 
@@ -116,23 +113,3 @@ class Consent(InventorySection):
             elif not parameters.is_at_least(limit := self.limit_of(BY_NAME[name]), value):
                 raised[BY_NAME[name].consent_key] = parameters.strongest([value, limit or value])
         return self.model_copy(update=raised)
-
-    def as_yaml(self) -> str:
-        """Return the entry in YAML's flow style."""
-        keys = [f"until: {self.until}"]
-        for parameter in BY_NAME.values():
-            if (limit := self.limit_of(parameter)) is not None:
-                keys.append(f"{parameter.consent_key}: {_format_limit(parameter, limit)}")
-        if self.exclude_units:
-            keys.append(f"exclude_units: {_format_limit(parameters.UNITS, self.exclude_units)}")
-        keys += (f"{key}: true" for key in (AFTER_RESTART, PODS) if getattr(self, key))
-        if self.reason is not None:
-            keys.append(f"reason: {json.dumps(self.reason)}")
-        return f"{{{', '.join(keys)}}}"
-
-
-def _format_limit(parameter: FaultParameter, limit: Value) -> str:
-    if not isinstance(limit, tuple):
-        return parameter.format(limit)
-    names = (name if re.fullmatch(_PLAIN_WORD, name) else json.dumps(name) for name in limit)
-    return ALL if limit == (ALL,) else f"[{', '.join(names)}]"

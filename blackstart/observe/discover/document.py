@@ -416,10 +416,11 @@ def _render_header(  # noqa: PLR0913
     cluster: DiscoveredCluster | None = None,
 ) -> Iterator[str]:
     yield f"# Discovered from {one_line(source)} on {taken_at}."
-    yield "# This file permits no faults. Comments that begin with `decide:` need your attention."
+    yield "# Comments that begin with `decide:` need your attention. To allow a fault:"
+    yield "#   blackstart inventory allow HOST FAULT --until YYYY-MM-DD"
     yield from render_unread_comments(hosts, cluster)
     yield ""
-    yield "# decide: the site's name; you pass it to --arm to permit a drill."
+    yield "# The site's name, which discover's --site sets; you pass it to --arm to permit a drill."
     yield dump_yaml({"site": to_host_label(name, "site")})
     domain = searched.value or ""
     try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from datetime import date
@@ -11,7 +12,6 @@ from blackstart.errors import DriverError
 from blackstart.model.faults.service_target import ServerProtocol, ServiceTarget, service_label
 from blackstart.model.hosts.service_units import SERVER_UNITS
 from blackstart.model.hosts.survey import HostDiscoveryFacts
-from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.consent_hint import SUGGESTED_TERM
 from blackstart.observe.services.servers import PORTS, ServerLocator
 
@@ -45,6 +45,6 @@ def propose_consent(host: str, servers: Servers, today: date) -> Iterator[str]:
         yield f"# decide: the {protocol.upper()} server of {host} is {service_label(server.key)}."
     if unlisted:
         names = tuple(server.consent_name for server in unlisted.values())
-        consent = Consent(until=today + SUGGESTED_TERM, units=names)
-        yield f"#   To allow its restart drill, add this line to {host}:"
-        yield f"#   may_break: {{service-restart: {consent.as_yaml()}}}"
+        options = ["--until", str(today + SUGGESTED_TERM), "--units", ",".join(names)]
+        yield "#   To allow its restart drill:"
+        yield f"#   blackstart inventory allow {host} service-restart {shlex.join(options)}"

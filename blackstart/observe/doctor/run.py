@@ -37,6 +37,7 @@ from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
 from blackstart.observe.probes import icmp
 from blackstart.observe.probes.plan import can_probe_over_ssh
 from blackstart.pace import paced
+from blackstart.runtime.invocation import sudo_password_command
 from blackstart.runtime.permissions import user_name
 
 # --- BMCs, power switches, name servers, and whether this machine can send DHCP requests.
@@ -186,7 +187,6 @@ def check_dhcp_interface(
 
 LOGIN_S = paced(25.0)
 NEEDS_ROOT = "drills and some facts (arrays, pools, dhcpd.conf) need root"
-SET_PASSWORD = "run this on a terminal, or set `sudo_password:` in `ssh:`"  # noqa: S105
 
 
 def hosts_to_test(inventory: Inventory) -> tuple[str, ...]:
@@ -218,23 +218,20 @@ def check_host(contacts: EndpointDrivers, host: str) -> tuple[ConnectivityResult
             ),
         )
     privilege = contacts.privilege(host) if contacts.privilege else RootAccessMode.NONE
+    store = f"store it with: {sudo_password_command(host)}"
     if privilege is RootAccessMode.WRONG_PASSWORD:
-        fix = "correct the secret that `sudo_password:` refers to"
+        fix = f"store the right one with: {sudo_password_command(host)}"
         return (misconfigured_result(thing, f"{access.user} {privilege.value}", fix),)
     # A container has no kernel, so it has no kernel journal either.
     if not login.root and not login.journal and host in contacts.inventory.nodes:
         problem = f"{access.user} may not read the kernel's journal"
         fix = f"on {host}, add {access.user} to the group systemd-journal"
         if privilege is RootAccessMode.NEEDS_PASSWORD:
-            problem, fix = f"sudo needs a password for {access.user}", SET_PASSWORD
+            problem, fix = f"sudo needs a password for {access.user}", store
         return (misconfigured_result(thing, problem, fix),)
     identity = f"{access.user}, who {privilege.value}" if privilege.uses_sudo else "root"
     if not login.root:
-        why = (
-            f"; sudo needs a password: {SET_PASSWORD}"
-            if privilege is RootAccessMode.NEEDS_PASSWORD
-            else ""
-        )
+        why = f"; sudo needs a password; {store}" * (privilege is RootAccessMode.NEEDS_PASSWORD)
         identity = f"{access.user}, who is not root: {NEEDS_ROOT}{why}"
     return (
         reachable_result(thing, f"{'this machine, without ssh, ' * is_local}as {identity}"),

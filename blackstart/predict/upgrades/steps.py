@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.model.results.verdict import Verdict
+from blackstart.model.site.consent_hint import consent_command
 from blackstart.predict.upgrades.order import upgrade_order
 from blackstart.predict.upgrades.rollback import (
     HostUpgradeFacts,
@@ -95,4 +96,5 @@ def _upgrade_steps(
     if consent is not None and consent.until >= run.now.date():
         yield "drill", drill
     elif reading is not None:
-        yield "drill, once it has may_break: {reboot: {until: DATE}}", drill
+        yield "allow a drill", consent_command(run.inventory, node, "reboot", {}, run.now.date())
+        yield "drill", drill

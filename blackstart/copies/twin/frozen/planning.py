@@ -18,6 +18,7 @@ from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unreachable
+from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
@@ -84,10 +85,12 @@ def _mounts(layout: BlockDeviceLayout, name: str) -> tuple[str, ...]:
 def _refusal(inventory: Inventory, name: str) -> str | None:
     """Return why the owner does not allow a snapshot now, if so."""
     consent, now = inventory.may_break(name).get(CONSENT), time.time()
-    if consent is None:
-        return f"to allow one, add may_break: {{{CONSENT}: {{until: DATE}}}} to {name}"
-    if datetime.fromtimestamp(now, UTC).date() > consent.until:
-        return f"the consent of {name} to {CONSENT} expired on {consent.until}"
+    today = datetime.fromtimestamp(now, UTC).date()
+    if consent is None or today > consent.until:
+        remedy = f"to allow one, run: {consent_command(inventory, name, CONSENT, {}, today)}"
+        if consent is None:
+            return remedy
+        return f"the consent of {name} to {CONSENT} expired on {consent.until}; {remedy}"
     if inventory.window is not None and inventory.window.open_for_s(now) is None:
         return "the current time is outside the maintenance window"
     if reason := halt_reason(machine_directory(), inventory.site):

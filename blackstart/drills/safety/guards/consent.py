@@ -39,7 +39,7 @@ from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.consent_entry import AFTER_RESTART, Consent
-from blackstart.model.site.consent_hint import consent_hint
+from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.consents import required_values
 from blackstart.model.values.durations import format_duration
 from blackstart.runtime.invocation import blackstart_command
@@ -124,7 +124,7 @@ class TargetConsentGuard:
         if _lacks_after_restart(request):
             return (
                 f"the consent of {plan.target} to {plan.fault} does not allow a renewal after "
-                "another fault; add `after_restart: true` to that consent"
+                f"another fault{_hint(request, plan.target, today)}"
             )
         warning = describe_unmatched_exclusions(request.site, plan)
         if (missing := refuse_services(request.site, plan)) is None:
@@ -140,10 +140,8 @@ def _refuse_target(request: SafetyGuardContext, host: str, today: date) -> str |
     if consent is None:
         return f"{host} has not opted in to {plan.fault}{_hint(request, host, today)}"
     if today > consent.until:
-        return (
-            f"the consent of {host} to {plan.fault} expired on {consent.until}; extend "
-            "`until:` under its may_break in the inventory"
-        )
+        remedy = _hint(request, host, today)
+        return f"the consent of {host} to {plan.fault} expired on {consent.until}{remedy}"
     if excess := _values_beyond(consent, plan, host):
         values = FaultStrength(values=excess).describe()
         remedy = _describe_out_of_range(excess) or _hint(request, host, today)
@@ -152,11 +150,12 @@ def _refuse_target(request: SafetyGuardContext, host: str, today: date) -> str |
 
 
 def _hint(request: SafetyGuardContext, host: str, today: date) -> str:
-    """Return the end of a refusal with the line to paste, unless the run prints a merged one."""
+    """Return the end of a refusal with the command to run, unless the run prints a merged one."""
     if request.terms.use_consent is not None:
         return ""
-    wanted = {request.plan.fault: _missing_values(request, host)}
-    return f"; {consent_hint(request.site.inventory, host, wanted, today)}"
+    inventory, values = request.site.inventory, _missing_values(request, host)
+    command = consent_command(inventory, host, request.plan.fault, values, today)
+    return f"; to allow it, run: {command}"
 
 
 def _collect_consent(request: SafetyGuardContext, host: str, today: date) -> None:

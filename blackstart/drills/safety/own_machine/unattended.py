@@ -24,7 +24,7 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, TimedOut
 from blackstart.model.outages.subjects import AT_ONCE, host_batch_count, hosts_with_login
 from blackstart.pace import paced, timeout_factor
-from blackstart.runtime.invocation import inventory_file, module_command
+from blackstart.runtime.invocation import inventory_file, module_command, sudo_password_command
 
 VARIABLES = (
     *("HOME", "PATH", "LANG", "TZ", "PYTHONPATH", "SSL_CERT_FILE", "SSL_CERT_DIR"),
@@ -103,10 +103,8 @@ def _login_obstacles(site: SiteDrivers, machine: str, inventory: str) -> Iterato
     expected = read_logins(site) | {machine: ROOT}
     for host, login in json.loads(result.stdout.splitlines()[-1]).items():
         if login == NOT_ROOT and expected.get(host) == ROOT:
-            yield (
-                f"sudo on {host} would need a password; allow it without one, or set "
-                "`sudo_password: file:PATH` under `ssh:`"
-            )
+            command = sudo_password_command(host)
+            yield f"sudo on {host} would need a password; store it with: {command}"
         elif login not in (ROOT, NOT_ROOT) and expected.get(host) in (ROOT, NOT_ROOT):
             yield (
                 f"the login on {host} fails without your ssh agent or terminal ({login}); set "

@@ -1,0 +1,231 @@
+"""``blackstart inventory allow`` and ``sudo-password``: change one setting of one host."""
+
+from __future__ import annotations
+
+import difflib
+import getpass
+import os
+import re
+import shutil
+import tempfile
+from collections.abc import Mapping
+from datetime import UTC, date, datetime
+from pathlib import Path
+from typing import Any
+
+import click
+
+from blackstart.cli.options import INVENTORY
+from blackstart.cli.site import require_site
+from blackstart.errors import BlackstartError, InventoryError, UsageError
+from blackstart.loader.document import read_yaml
+from blackstart.loader.edit import Keys, UnsupportedLayoutError, format_flow, set_value
+from blackstart.loader.inventory import load, parse
+from blackstart.model.faults.table import faults
+from blackstart.model.site.consent_entry import AFTER_RESTART, PODS, Consent
+from blackstart.model.site.consent_hint import allows_any_unit
+from blackstart.model.site.document import did_you_mean, section
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.encodings import decode
+from blackstart.runtime.directories import user_state_directory
+from blackstart.runtime.permissions import DIRECTORY, private_directory, write_private
+from blackstart.runtime.redaction import SHORTEST, register_secret
+from blackstart.runtime.shipped import PACKAGE
+
+_LISTS = ("units", "exclude_units", "protocols")
+_CODECS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
+
+
+@click.command(short_help="Allow one fault on one host, or renew that consent.")
+@click.argument("host")
+@click.argument("fault")
+@click.option("--until", required=True, metavar="YYYY-MM-DD", help="The consent's last day.")
+@click.option(
+    "--units",
+    multiple=True,
+    metavar="UNIT",
+    help="Add units or containers to the consent; separate them with commas, or repeat this.",
+)
+@click.option(
+    "--set",
+    "settings",
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Set another key of the consent, such as max_duration=5m; can be repeated.",
+)
+@INVENTORY
+def allow(  # noqa: PLR0913, PLR0917
+    host: str,
+    fault: str,
+    until: str,
+    units: tuple[str, ...],
+    settings: tuple[str, ...],
+    inventory_file: str,
+) -> None:
+    """Allow drills to inject FAULT into HOST until a date, and show the change to the inventory.
+
+    An existing consent keeps every key that you do not give, and its lists only gain the names that
+    you give. The rest of the file is not reformatted, and no other host's consent changes.
+
+    \b
+      blackstart inventory allow nas reboot --until 2030-12-31
+      blackstart inventory allow web service-stop --until 2030-12-31 --units nginx,redis
+    """
+    file = Path(inventory_file)
+    _, place = _load_host(file, host)
+    if fault not in faults():
+        raise UsageError(f"there is no fault '{fault}'; {did_you_mean(fault, faults())}")
+    path = (*place, "may_break", fault)
+    content = file.read_bytes()
+    present = section(read_yaml(decode(content)).data, *path)
+    keys: dict[str, Any] = {"until": _parse_last_day(until)}
+    for setting in (*(f"units={names}" for names in units), *settings):
+        keys |= _parse_setting(setting, {**present, **keys})
+    changes = {(*path, key): value for key, value in keys.items()} if present else {path: keys}
+    consent = _change_file(file, content, changes).may_break(host)[fault]
+    if not present and allows_any_unit(fault, consent):
+        click.echo("without --units, your own scenarios may break any unit")
+
+
+def _parse_last_day(text: str) -> str:
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        raise UsageError(f"--until: {text!r} is not a valid date; write YYYY-MM-DD") from None
+    if day < (today := datetime.now(UTC).date()):
+        raise UsageError(f"--until: {day} is in the past; today is {today} (UTC)")
+    return day.isoformat()
+
+
+def _parse_setting(setting: str, present: Mapping[str, Any]) -> dict[str, object]:
+    """Return the new value of a consent's key. The inventory's loader validates it."""
+    key, equals, text = setting.partition("=")
+    known = [name for name in Consent.model_fields if name != "until"]
+    if key not in known:
+        raise UsageError(f"--set: there is no key '{key}' to set; {did_you_mean(key, known)}")
+    if not equals:
+        raise UsageError(f"--set: {key} needs a value; write {key}=VALUE")
+    if key in (AFTER_RESTART, PODS):
+        return {key: {"true": True, "false": False}.get(text, text)}
+    if key not in _LISTS:
+        return {key: text}
+    old = present.get(key) or []
+    names = [old] if isinstance(old, str) else old
+    added = [name for name in dict.fromkeys(re.split(", *", text)) if name not in names]
+    return {key: [*names, *added] if added else old}
+
+
+@click.command("sudo-password", short_help="Store a host's sudo password for unattended runs.")
+@click.argument("host")
+@INVENTORY
+def sudo_password(host: str, inventory_file: str) -> None:
+    """Store the sudo password of HOST, so that runs without a terminal can use it.
+
+    The password is prompted for, or read from standard input, and tested on the host. It is saved
+    in a file that only you can read, below ~/.local/state/blackstart, and the host's `ssh:` section
+    gets a reference to that file. A host without its own section gets a copy of the site's.
+
+    Exit code 0: stored, or not needed; 1: sudo refused; 2: usage error; 3: the login failed.
+    """
+    file = Path(inventory_file)
+    inventory, place = _load_host(file, host)
+    if (password := _ask_for_password(inventory, host)) is None:
+        click.echo(f"blackstart needs no sudo password on {host}; nothing was changed")
+        return
+    directory = user_state_directory() / "sudo"
+    private_directory(directory)
+    directory.chmod(DIRECTORY)
+    address = (inventory.nodes.get(host) or inventory.guests[host]).address
+    secret = directory / f"{host}.{inventory.site}@{address}"
+    write_private(secret, f"{password}\n".encode())
+    click.echo(f"sudo on {host} accepted the password; saved it in {secret}")
+    content = file.read_bytes()
+    data = read_yaml(decode(content)).data
+    path, reference = (*place, "ssh"), f"file:{secret}"
+    if isinstance(section(data, *place).get("ssh"), dict):
+        _change_file(file, content, {(*path, "sudo_password"): reference})
+    else:  # a host's section replaces the site's, and inherits nothing from it
+        _change_file(file, content, {path: {**section(data, "ssh"), "sudo_password": reference}})
+
+
+def _ask_for_password(inventory: Inventory, host: str) -> str | None:
+    """Return a password that sudo on the host accepts, or ``None`` if it needs none."""
+    from blackstart.connect.access import SUDO_S, fresh_sudo_login
+    from blackstart.drivers.sudo import RootAccessMode
+
+    with fresh_sudo_login(inventory, host) as login:
+        if login is None:
+            return None
+        password, privilege = None, login.privilege(timeout_s=SUDO_S)
+        if privilege is RootAccessMode.NEEDS_PASSWORD:
+            try:
+                prompt = f"[sudo] password for {login.user} on {host}: "
+                password = getpass.getpass(prompt) if os.isatty(0) else input().rstrip("\r")
+            except EOFError:
+                raise UsageError("no password was given; nothing was changed") from None
+            if len(password) < SHORTEST:
+                raise UsageError(f"a stored password needs at least {SHORTEST} characters")
+            register_secret(password)
+            login.sudo.use_password(password)
+            privilege = login.privilege(timeout_s=SUDO_S)
+    if not privilege.uses_sudo and privilege is not RootAccessMode.ROOT:
+        raise BlackstartError(f"{login.user} on {host} {privilege.value}; nothing was changed")
+    return password
+
+
+def _load_host(file: Path, host: str) -> tuple[Inventory, Keys]:
+    """Return an inventory that may be edited, and the path of a host's entry in it."""
+    inventory = load(file)
+    require_site(inventory)
+    if file.is_relative_to(PACKAGE):
+        raise UsageError(f"{file} is part of blackstart; copy it, and give the copy as --inventory")
+    hosts = [*inventory.nodes, *inventory.guests]
+    if host not in hosts:
+        raise UsageError(f"{file} has no node or guest '{host}'; {did_you_mean(host, hosts)}")
+    return inventory, ("nodes" if host in inventory.nodes else "guests", host)
+
+
+def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> Inventory:
+    """Set values in an inventory, print the difference, and return the new inventory."""
+    old = new = decode(content)
+    try:
+        for path, value in changes.items():
+            new = set_value(new, path, value)
+        inventory = parse(new, "")
+        if new != old:
+            codec = next(it for it in _CODECS if content.endswith(old.encode(it)))
+            mark = content.removesuffix(old.encode(codec))
+            _replace_file(file.resolve(), content, mark + new.encode(codec))
+    except InventoryError as error:
+        problems = (re.sub(r"^:\d+: ", "", problem) for problem in error.problems)
+        raise UsageError(f"{file} was not changed: {'; '.join(problems)}") from None
+    except (UnsupportedLayoutError, OSError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "its layout is not supported"
+        lines = "".join(
+            f"\n  {path[-1]}: {format_flow(value)}  # under {'.'.join(path[:-1])}"
+            for path, value in changes.items()
+        )
+        raise UsageError(f"{file} was not changed ({reason}); set this by hand:{lines}") from None
+    diff = list(difflib.unified_diff(old.splitlines(), new.splitlines(), n=0, lineterm=""))[2:]
+    click.echo("\n".join([f"changed {file}:", *diff]) if diff else f"{file} already has this")
+    return inventory
+
+
+def _replace_file(file: Path, old: bytes, new: bytes) -> None:
+    """Replace a file's content atomically, and keep its owner and permissions."""
+    status = file.stat()
+    if not (status.st_mode & 0o222 and os.access(file, os.W_OK)):
+        raise PermissionError(0, "it is read-only")
+    handle, name = tempfile.mkstemp(prefix=f"{file.name}.", dir=file.parent)
+    try:
+        with os.fdopen(handle, "wb") as part:
+            os.fchown(handle, status.st_uid, status.st_gid)
+            shutil.copystat(file, name)
+            part.write(new)
+            part.flush()
+            os.fsync(handle)
+        if file.read_bytes() != old:
+            raise OSError(0, "another program has just changed it")
+        Path(name).replace(file)
+    finally:
+        Path(name).unlink(missing_ok=True)

@@ -1,0 +1,163 @@
+"""Sets one value in the text of a YAML document, and leaves the rest of the text as it is.
+
+A YAML library would reformat the document, so new text is inserted at the parser's positions.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from functools import reduce
+from operator import getitem
+from typing import Any
+
+from ruamel.yaml import YAML
+from ruamel.yaml.events import AliasEvent, CollectionEndEvent, CollectionStartEvent, NodeEvent
+
+from blackstart.loader.document import UnreadableYamlError, read_yaml
+
+Keys = tuple[str, ...]
+_PLAIN = re.compile(r"(?!(yes|no|on|off|y|n)$)\w[\w.@%-]*", re.IGNORECASE | re.ASCII)
+
+
+class UnsupportedLayoutError(Exception):
+    """Raised if an edit would not have exactly the intended effect."""
+
+
+@dataclass(slots=True, eq=False)
+class _Node:
+    """A scalar, alias or collection with its data and position; ``event`` is its first event."""
+
+    event: Any
+    data: Any
+    start: int
+    end: int
+    keys: list[_Node] = field(default_factory=list)
+    values: list[_Node] = field(default_factory=list)
+
+    def walk(self) -> Iterator[_Node]:
+        yield self
+        for child in (*self.keys, *self.values):
+            yield from child.walk()
+
+
+def set_value(text: str, path: Keys, value: object) -> str:
+    """Return a valid document's text with ``value`` at ``path``, whose last keys may be new.
+
+    A list that only gains items is extended in place. Whatever shares an edited value through an
+    anchor keeps the old value. Raises ``UnsupportedLayoutError``.
+    """
+    expected: Any = read_yaml(text).data
+    parent = reduce(lambda mapping, key: mapping.setdefault(key, {}), path[:-1], expected)
+    if path[-1] in parent and parent[path[-1]] == value:
+        return text
+    parent[path[-1]] = value
+    try:
+        edited = _edit(text, path, value)
+        document = read_yaml(edited)
+    except UnreadableYamlError:
+        raise UnsupportedLayoutError from None
+    if document.problems or document.data != expected:
+        raise UnsupportedLayoutError
+    return edited
+
+
+def format_flow(value: object) -> str:
+    """Format plain data as one line of YAML."""
+    if isinstance(value, dict):
+        entries = (f"{format_flow(key)}: {format_flow(item)}" for key, item in value.items())
+        return f"{{{', '.join(entries)}}}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(format_flow, value))}]"
+    if isinstance(value, str) and _PLAIN.fullmatch(value) and read_yaml(value).data == value:
+        return value
+    return json.dumps(value, ensure_ascii=False)
+
+
+def _edit(text: str, path: Keys, value: object) -> str:
+    node = root = _parse(text)
+    for depth in range(len(path) + 1):
+        if separated := _separate(text, root, node):
+            return _edit(separated, path, value)
+        if depth == len(path):
+            break
+        if path[depth] not in node.data:
+            value = reduce(lambda inner, key: {key: inner}, reversed(path[depth + 1 :]), value)
+            return _append(text, node, f"{format_flow(path[depth])}: {format_flow(value)}")
+        node = node.values[list(node.data).index(path[depth])]
+    if isinstance(value, list) and node.data == value[: len(node.values)]:
+        for item in value[len(node.values) :]:
+            text = _append(text, node, format_flow(item))
+            node = reduce(lambda it, key: it.values[list(it.data).index(key)], path, _parse(text))
+        return text
+    old, new = text[node.start : node.end], format_flow(value)
+    if not old:
+        new = f" {new}"
+    elif new == value and old[0] in "'\"":
+        new = f"{old[0]}{new}{old[0]}"
+    elif old[0] == "&" and not node.values:
+        new = f"&{node.event.anchor} {new}"
+    return text[: node.start] + new + old[len(old.rstrip()) :] + text[node.end :]
+
+
+def _separate(text: str, root: _Node, node: _Node) -> str | None:
+    """Return the text in which a node shares its value with no other; ``None`` if it already does.
+
+    An alias is replaced by a copy. An anchor moves to its first alias, which becomes a copy.
+    """
+    copy, anchor = format_flow(node.data), node.event.anchor
+    if isinstance(node.event, AliasEvent):
+        return text[: node.start] + copy + text[node.end :]
+    aliases = [
+        it for it in root.walk() if isinstance(it.event, AliasEvent) and it.event.anchor == anchor
+    ]
+    if not aliases:
+        return None
+    first = min(aliases, key=lambda alias: alias.start)
+    before, between = text[: node.start], text[node.start + len(f"&{anchor}") : first.start]
+    if re.match(r" *[#\r\n]", between):
+        before = before.rstrip(" ")
+    else:
+        between = between.lstrip(" ")
+    return f"{before}{between}&{anchor} {copy}{text[first.end :]}"
+
+
+def _append(text: str, node: _Node, entry: str) -> str:
+    """Add an item to a list, or ``KEY: VALUE`` to a mapping, after the last one."""
+    if node.event.flow_style:
+        at = node.values[-1].end if node.values else node.end - 1
+        return text[:at] + ", " * bool(node.values) + entry + text[at:]
+    newline = "\r\n" if "\r\n" in text else "\n"
+    first = (node.keys or node.values)[0]
+    indent: str = re.findall(r"^ *(?:- +)?", text[text.rfind("\n", 0, first.start) + 1 :])[0]
+    at = text.find("\n", node.end - 1) + 1
+    if not at:
+        return text + newline + indent + entry
+    return text[:at] + indent + entry + newline + text[at:]
+
+
+def _parse(text: str) -> _Node:
+    data = read_yaml(text).data
+    events = iter(YAML(typ="safe", pure=True).parse(text))
+
+    def build(event: Any, path: tuple[str | int, ...] | None) -> _Node:
+        """Read the node that begins with this event; a key has no path."""
+        value: Any = None if path is None else reduce(getitem, path, data)  # type: ignore[arg-type]
+        node = _Node(event, value, event.start_mark.index, event.end_mark.index)
+        if path is None or not isinstance(event, CollectionStartEvent):
+            return node
+        for step in value if isinstance(value, dict) else range(len(value)):
+            if isinstance(value, dict):
+                node.keys.append(build(next(events), None))
+            child = build(next(events), (*path, step))
+            if child.start == child.end and node.keys:  # an empty value has no reliable position
+                child.start = child.end = text.find(":", node.keys[-1].end) + 1
+            node.values.append(child)
+        last = next(events)
+        assert isinstance(last, CollectionEndEvent)
+        node.end = last.end_mark.index if event.flow_style else node.values[-1].end
+        return node
+
+    return build(next(event for event in events if isinstance(event, NodeEvent)), ())
