@@ -141,11 +141,10 @@ def sudo_password(host: str, inventory_file: str) -> None:
     click.echo(f"sudo on {host} accepted the password; saved it in {secret}")
     content = file.read_bytes()
     data = read_yaml(decode(content)).data
-    path, reference = (*place, "ssh"), f"file:{secret}"
-    if isinstance(section(data, *place).get("ssh"), dict):
-        _change_file(file, content, {(*path, "sudo_password"): reference})
-    else:  # a host's section replaces the site's, and inherits nothing from it
-        _change_file(file, content, {path: {**section(data, "ssh"), "sudo_password": reference}})
+    # A host's section replaces the site's, and inherits nothing from it.
+    has_own = isinstance(section(data, *place).get("ssh"), dict)
+    keys = {**({} if has_own else section(data, "ssh")), "sudo_password": f"file:{secret}"}
+    _change_file(file, content, {(*place, "ssh", key): value for key, value in keys.items()})
 
 
 def _ask_for_password(inventory: Inventory, host: str) -> str | None:

@@ -49,11 +49,9 @@ def set_value(text: str, path: Keys, value: object) -> str:
     A list that only gains items is extended in place. Whatever shares an edited value through an
     anchor keeps the old value. Raises ``UnsupportedLayoutError``.
     """
-    expected: Any = read_yaml(text).data
-    parent = reduce(lambda mapping, key: mapping.setdefault(key, {}), path[:-1], expected)
-    if path[-1] in parent and parent[path[-1]] == value:
+    data = read_yaml(text).data
+    if (expected := _with_value(data, path, value)) == data:
         return text
-    parent[path[-1]] = value
     try:
         edited = _edit(text, path, value)
         document = read_yaml(edited)
@@ -71,27 +69,39 @@ def format_flow(value: object) -> str:
         return f"{{{', '.join(entries)}}}"
     if isinstance(value, list):
         return f"[{', '.join(map(format_flow, value))}]"
-    if isinstance(value, str) and _PLAIN.fullmatch(value) and read_yaml(value).data == value:
-        return value
+    if isinstance(value, str) and _PLAIN.fullmatch(value):
+        document = read_yaml(value)
+        if document.data == value and not document.problems:
+            return value
     return json.dumps(value, ensure_ascii=False)
+
+
+def _with_value(data: object, path: Keys, value: object) -> object:
+    if not path:
+        return value
+    mapping = data if isinstance(data, dict) else {}
+    return {**mapping, path[0]: _with_value(mapping.get(path[0]), path[1:], value)}
 
 
 def _edit(text: str, path: Keys, value: object) -> str:
     node = root = _parse(text)
-    for depth in range(len(path) + 1):
-        if separated := _separate(text, root, node):
-            return _edit(separated, path, value)
-        if depth == len(path):
+    rest = path
+    while not (separated := _separate(text, root, node)):
+        if not rest or not isinstance(node.data, dict):
             break
-        if path[depth] not in node.data:
-            value = reduce(lambda inner, key: {key: inner}, reversed(path[depth + 1 :]), value)
-            return _append(text, node, f"{format_flow(path[depth])}: {format_flow(value)}")
-        node = node.values[list(node.data).index(path[depth])]
+        key, rest = rest[0], rest[1:]
+        if key not in node.data:
+            added = _with_value(None, rest, value)
+            entry = f"{format_flow(key)}: {format_flow(added)}"
+            if rest and not node.event.flow_style:  # a new section gets a line for each entry
+                entry = f"{format_flow(key)}:\n  {format_flow(added)[1:-1]}"
+            return _append(text, node, [entry])
+        node = node.values[list(node.data).index(key)]
+    else:
+        return _edit(separated, path, value)
+    value = _with_value(None, rest, value)
     if isinstance(value, list) and node.data == value[: len(node.values)]:
-        for item in value[len(node.values) :]:
-            text = _append(text, node, format_flow(item))
-            node = reduce(lambda it, key: it.values[list(it.data).index(key)], path, _parse(text))
-        return text
+        return _append(text, node, list(map(format_flow, value[len(node.values) :])))
     old, new = text[node.start : node.end], format_flow(value)
     if not old:
         new = f" {new}"
@@ -124,18 +134,18 @@ def _separate(text: str, root: _Node, node: _Node) -> str | None:
     return f"{before}{between}&{anchor} {copy}{text[first.end :]}"
 
 
-def _append(text: str, node: _Node, entry: str) -> str:
-    """Add an item to a list, or ``KEY: VALUE`` to a mapping, after the last one."""
+def _append(text: str, node: _Node, entries: list[str]) -> str:
+    """Add items to a list, or ``KEY: VALUE`` to a mapping, after the last one."""
     if node.event.flow_style:
         at = node.values[-1].end if node.values else node.end - 1
-        return text[:at] + ", " * bool(node.values) + entry + text[at:]
+        return text[:at] + ", " * bool(node.values) + ", ".join(entries) + text[at:]
     newline = "\r\n" if "\r\n" in text else "\n"
-    first = (node.keys or node.values)[0]
-    indent: str = re.findall(r"^ *(?:- +)?", text[text.rfind("\n", 0, first.start) + 1 :])[0]
-    at = text.find("\n", node.end - 1) + 1
-    if not at:
-        return text + newline + indent + entry
-    return text[:at] + indent + entry + newline + text[at:]
+    first_line = text[text.rfind("\n", 0, (node.keys or node.values)[0].start) + 1 :]
+    indent: str = re.findall(r"^ *(?:- +)?", first_line)[0]
+    lines = newline.join(indent + line for entry in entries for line in entry.split("\n"))
+    if at := text.find("\n", node.end - 1) + 1:
+        return text[:at] + lines + newline + text[at:]
+    return text + newline + lines
 
 
 def _parse(text: str) -> _Node:

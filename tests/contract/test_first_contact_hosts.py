@@ -72,7 +72,7 @@ def test_what_is_printed_leads_to_the_plan_of_a_drill(owner: Owner) -> None:
     assert owner.goes_on() == 0  # verify --before reboot:web1
     assert owner.said.startswith("GO ")
     assert owner.goes_on() == 3  # drill --plan: nothing may be broken yet
-    assert "To allow a reboot of web1, add this line below `web1:`" in owner.said
+    assert "inventory allow web1 reboot --until " in owner.said
     owner.declares()
     assert owner.types(owner.typed[-1]) == 0, "the same command again"
     assert "reboot web1" in owner.said

@@ -249,3 +249,4 @@ def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
 
     assert result.exit_code == 3, result
     assert "sudo on home would need a password" in result.output
+    assert "inventory sudo-password home --inventory" in result.output

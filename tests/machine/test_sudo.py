@@ -168,3 +168,31 @@ def test_the_password_is_prompted_for_once_and_stored_nowhere(host, tmp_path):
     doctor = ["doctor", "--inventory=home.yaml"]
     assert "as typed, who uses sudo with a password" in on_a_terminal(doctor, tmp_path, PASSWORD)
     assert "as typed, who uses sudo" not in on_a_terminal(doctor, tmp_path, "")
+
+
+@pytest.mark.parametrize(("user", "code"), [("typed", 0), ("free", 0), ("plain", 1)])
+def test_sudo_password_is_stored_only_if_the_host_needs_and_accepts_it(host, tmp_path, user, code):
+    target = host[1]
+    (tmp_path / "home.yaml").write_text(
+        "site: home\ndomain: home.test\nnodes: {nas: {address: 127.0.0.1}}\n"
+        f"ssh:\n  user: {user}\n  port: {target.port}\n  key: file:{target.key}\n"
+        f"  known_hosts: file:{target.known_hosts}\n"
+    )
+
+    def blackstart(*arguments, stdin=""):
+        return subprocess.run(
+            [sys.executable, "-m", "blackstart", *arguments, "--inventory", "home.yaml"],
+            input=stdin,
+            cwd=tmp_path,
+            env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+
+    result = blackstart("inventory", "sudo-password", "nas", stdin=f"{PASSWORD}\n")
+    assert result.returncode == code, result.stderr
+    assert "horse" not in result.stdout + result.stderr
+    assert (tmp_path / "state/blackstart/sudo").exists() == (user == "typed")
+    assert ("uses sudo with a password" in blackstart("doctor").stdout) == (user == "typed")

@@ -74,7 +74,7 @@ def test_plain_consent_of_a_node_allows_no_renewal_after_a_restart(tmp_path):
     inventory = with_leased_nodes(tmp_path, CONSENT)
     assert renew_all_leases(inventory) == ()
     harness = harness_of(tmp_path, inventory)
-    with pytest.raises(Refusal, match="add `after_restart: true`"):
+    with pytest.raises(Refusal, match="--set after_restart=true"):
         harness.run(RESTART, then=[renew_lease("n1")])
     assert not harness.world.bitten
 

@@ -1,11 +1,10 @@
 """``--set`` and the suggested consent line, through the commands that users type."""
 
-import re
-
 import pytest
 
 from blackstart.loader.inventory import parse
 from tests.support.drills.command_line import run
+from tests.support.guards.allow import run_printed_commands
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.extended
@@ -35,7 +34,7 @@ def test_schedule_rejects_an_invalid_setting(tmp_path):
     assert "write a value from 1s to 1h" in ran.said
 
 
-def test_plan_prints_one_line_for_all_missing_consents_of_a_host(tmp_path):
+def test_plan_prints_a_command_for_each_missing_consent(tmp_path, monkeypatch):
     text = (
         "site: home\ndomain: home.test\n"
         'ssh: {user: root, key: "file:/key", known_hosts: "file:/known"}\n'
@@ -44,6 +43,7 @@ def test_plan_prints_one_line_for_all_missing_consents_of_a_host(tmp_path):
     (tmp_path / "home.yaml").write_text(text)
     options = "--inventory=home.yaml", "--plan", "-k", "test_docker"
     ran = run(tmp_path, "blackstart", "drill", *options)
-    (line,) = re.findall(r"^consent +add this line to nodes.box:\n(.*)$", ran.said, re.MULTILINE)
-    consents = parse(f"{text}{line}\n", "home.yaml").may_break("box")
+    monkeypatch.chdir(tmp_path)
+    assert len(run_printed_commands(ran.said)) == 2
+    consents = parse((tmp_path / "home.yaml").read_text(), "home.yaml").may_break("box")
     assert set(consents) == {"service-restart", "service-kill"}

@@ -32,6 +32,7 @@ MENTIONS = (
     *("reverted later by", "reverted the fault later", "is still running", "evidence wrote"),
     *("host instead: blackstart verify root@HOST", "host: blackstart verify root@HOST"),
     *("to simulate outages of your site", "verify --before reboot:§, then reboot"),
+    "#   blackstart inventory allow",
 )
 """Texts that speak of a command, and do not send anyone to it from here."""
 

@@ -11,7 +11,7 @@ from blackstart.drills.faults.nas_cut_off import cut_off_from_nas
 from blackstart.drills.faults.registry import changes_of
 from blackstart.errors import BlackstartError, Refusal, Rejected
 from blackstart.model.hosts.mount_probe import KILLED
-from blackstart.model.site.consents import could_consent
+from blackstart.model.site.consents import could_consent, required_values
 from blackstart.plugin.targets import SERVING
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.drills.harness import Harness
@@ -64,7 +64,9 @@ def test_servers_of_the_pods_are_blocked(nas, servers):
 
 def test_consent_without_the_key_does_not_cover_pods():
     site, _ = node(MEDIA, VOLUME, declares_media=True)
-    with pytest.raises(Rejected, match=r"nas:/srv/app at .* add `pods: true`"):
+    with pytest.raises(
+        Rejected, match=r"nas:/srv/app at .* allow kube .* --set pods=true"
+    ):
         cut_off_from_nas("kube").plan(site)
     site, _ = node(MEDIA, SAMBA, declares_media=True)
     plan = cut_off_from_nas("kube").plan(site)
@@ -126,7 +128,7 @@ def test_consent_for_pods_makes_the_node_a_target_and_is_printed_again():
     site = inventory(pods=True)
     assert (SERVING["shares"](site), SERVING["mounts"](site)) == (["kube"], [])
     assert could_consent(site, "kube", "nas-cut-off")
-    assert "pods: true" in site.may_break("kube")["nas-cut-off"].as_yaml()
+    assert required_values(site, "kube", "nas-cut-off") == {"pods": True}
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from dataclasses import replace
 from datetime import date
@@ -23,6 +22,7 @@ from blackstart.errors import Refusal
 from blackstart.loader.inventory import parse
 from blackstart.observe.discover.servers import propose_consent
 from blackstart.observe.services.choice import choose
+from tests.support.guards.allow import printed_commands
 from tests.support.hosts.scripted_runner import scripted
 from tests.support.hosts.server_host import POD_ID, POD_UID, ServerHost, ServerRunner
 
@@ -89,14 +89,16 @@ def test_unit_of_the_hosts_role_needs_no_name_in_the_consent():
         (forwarding_to("10.42.0.5").pod("10.42.0.5"), "", '"pod:lan.default"'),
     ],
 )
-def test_other_server_needs_the_line_that_the_refusal_and_discover_propose(host, stdout, name):
+def test_other_server_needs_the_command_that_the_refusal_and_discover_propose(host, stdout, name):
     site = site_with(host, stdout)
     plan = plan_of(site)
     refusal = refusal_of(site, plan)
     *_, comment = propose_consent("home", {"dns": plan.named_service}, TODAY)
     for text in (refusal, comment):
-        line = re.search(r"may_break: \{.*", text)[0]
-        assert f"units: [{name}]" in line
+        ((*command, until, option, units),) = printed_commands(text)
+        assert (command, option) == (["allow", "home", "service-restart", "--until"], "--units")
+        assert units == name.strip('"')
+        line = f"may_break: {{service-restart: {{until: {until}, units: [{name}]}}}}"
         site = site_with(host, stdout, line)
         assert refusal_of(site, plan) is None
     units = site.inventory.may_break("home")["service-restart"].units

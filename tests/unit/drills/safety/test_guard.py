@@ -36,8 +36,8 @@ def test_power_cut_is_refused_when_the_host_has_opted_in_only_to_other_faults(
 ) -> None:
     said = refusals(request_for(tmp_path, inventory=without_consent("power-cut")))
     assert said == {
-        "consent": "a1 has not opted in to power-cut; replace may_break of nodes.a1 with: "
-        "may_break: {reboot: {until: 2099-12-31}, power-cut: {until: 2027-02-14}}"
+        "consent": "a1 has not opted in to power-cut; to allow it, run: "
+        "blackstart inventory allow a1 power-cut --until 2028-01-15"
     }
 
 
@@ -48,8 +48,8 @@ def test_drill_is_refused_when_the_hosts_opt_in_to_the_fault_has_expired(tmp_pat
     said = refusals(request_for(tmp_path, spoil=years_later))
     assert said == {
         "consent": (
-            "the consent of a1 to power-cut expired on 2099-12-31; extend `until:` under its "
-            "may_break in the inventory"
+            "the consent of a1 to power-cut expired on 2099-12-31; to allow it, run: "
+            "blackstart inventory allow a1 power-cut --until 2101-01-01"
         )
     }
 

@@ -1,6 +1,5 @@
 """Fault parameters: their values on the command line and in a consent, and how they compare."""
 
-from datetime import date
 from textwrap import dedent
 
 import pytest
@@ -10,9 +9,6 @@ from blackstart.loader.inventory import parse
 from blackstart.model.faults.parameters import BY_NAME
 from blackstart.model.faults.settings import check_settings_apply, parse_settings
 from blackstart.model.faults.strength import FaultStrength
-from blackstart.model.site.consent_hint import consent_hint
-
-TODAY = date(2027, 1, 1)
 
 
 def site(line):
@@ -88,25 +84,6 @@ def test_setting_must_fit_each_selected_fault_that_takes_it():
 def test_invalid_limit_in_a_consent_is_reported_with_its_line(entry, message):
     with pytest.raises(InventoryError, match=f"(?s)home.yaml:8.*{message}"):
         site(f"may_break: {{{entry}}}")
-
-
-def test_suggested_line_keeps_present_consents_and_can_be_pasted():
-    before = site(
-        "may_break: {reboot: {until: 2020-01-01, reason: 'it is \"old\": really'}, "
-        "memory: {until: 2030-01-01, max_share: 90%, units: [redis]}}"
-    )
-    wanted = {
-        "memory": {"duration": 300.0, "share": 85.0, "units": ("null", "7zip", r"a\x2db@1")},
-        "service-restart": {"units": ("all",)},
-    }
-    place, _, line = consent_hint(before, "box", wanted, TODAY).partition(": ")
-    after = site(line).may_break("box")
-    assert place == "replace may_break of nodes.box with"
-    assert after["reboot"] == before.may_break("box")["reboot"]
-    memory = after["memory"]
-    assert (memory.until, memory.max_duration, memory.max_share) == (date(2030, 1, 1), 300, 90)
-    assert {*memory.units} == {"redis", "null", "7zip", r"a\x2db@1"}
-    assert "service-restart: {until: 2027-01-31, units: all}" in line
 
 
 def nas(duration, *protocols):

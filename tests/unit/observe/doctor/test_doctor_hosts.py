@@ -112,7 +112,7 @@ def test_missing_sudo_password_is_named_instead_of_the_unreadable_journal(tmp_pa
         ConnectivityState.WRONG,
         "sudo needs a password for drill",
     )
-    assert "set `sudo_password:`" in result.fix
+    assert result.fix.endswith("blackstart inventory sudo-password pve1")
 
 
 def test_a_guest_in_a_container_has_no_kernels_journal(tmp_path: Path) -> None:

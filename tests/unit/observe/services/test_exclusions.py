@@ -5,7 +5,6 @@ from __future__ import annotations
 from datetime import date
 
 import pytest
-import yaml
 from pydantic import ValidationError
 
 from blackstart.model.site.consent_entry import Consent
@@ -63,11 +62,6 @@ def test_compose_name_selects_nothing_in_units():
     assert chosen(compose_host(), [], units=["database", "photos"]) == []
     with pytest.raises(ValidationError, match="not the name of a unit"):
         Consent(until=date.max, units=("photos/database",))
-
-
-def test_proposed_consent_keeps_a_compose_exclusion():
-    consent = Consent(until=date.max, exclude_units=("photos/database",))
-    assert Consent.model_validate(yaml.safe_load(consent.as_yaml())) == consent
 
 
 def test_match_of_a_compose_name_still_spares_similar_units():

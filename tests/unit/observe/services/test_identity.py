@@ -139,4 +139,4 @@ def test_contradictory_exclusion_is_rejected(excluded, error):
 
 def test_proposed_consent_keeps_the_exclusions():
     consent = Consent.model_validate({"until": "2027-01-01", "units": "all", "exclude_units": "b"})
-    assert "exclude_units: [b]" in consent.extended({"units": ("smbd",)}).as_yaml()
+    assert consent.extended({"units": ("smbd",)}).exclude_units == ("b",)

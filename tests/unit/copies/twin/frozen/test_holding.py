@@ -161,7 +161,7 @@ def test_site_lock_stays_held_until_the_last_of_several_snapshots_is_released(na
 @pytest.mark.parametrize(
     ("consent", "reason"),
     [
-        ("{reboot: {until: 2100-01-01}}", "add may_break: {twin-snapshot: {until: DATE}}"),
+        ("{reboot: {until: 2100-01-01}}", "twin-snapshot --until "),
         ("{twin-snapshot: {until: 2020-01-01}}", "expired on 2020-01-01"),
     ],
 )

@@ -1,13 +1,10 @@
-"""The block that a plan prints can be pasted into the inventory, and then the plan is ready."""
-
-import re
-from datetime import date
+"""After the commands that a plan prints for missing consents, the plan is ready."""
 
 import pytest
 
-from blackstart.loader.inventory import parse
-from blackstart.model.site.consent_hint import consent_block
+from blackstart.loader.inventory import load, parse
 from tests.support.drills.plugin_runner import run
+from tests.support.guards.allow import printed_commands, run_printed_commands
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.extended
@@ -49,24 +46,22 @@ PRESENT = """\
 """
 
 
-def plan_and_paste(pytester, consents, *tests):
-    """Paste the block in place of ``consents``, and return its heading and the new consents."""
-    pytester.makepyfile(test_mine=SCENARIOS)
-    first = run(pytester, *tests, "--plan", inventory=HOST + consents)
-    output = first.stdout.str()
+def plan_and_allow(pytester, inventory, *selection):
+    """Run the commands that a plan prints, check that it is then ready, and return the consents."""
+    first = run(pytester, *selection, "--plan", inventory=inventory)
     assert first.ret == 3
-    assert output.count("may_break: {") == 1
-    ((heading, line),) = re.findall(r"^consent +(.*)\n(.*)", output, re.MULTILINE)
-    second = run(pytester, *tests, "--plan", inventory=f"{HOST}{line}\n")
-    assert second.ret == 0
-    assert "may_break: {" not in second.stdout.str()
-    return heading, parse(f"{HOST}{line}\n", "home.yaml").may_break("box")
+    commands = run_printed_commands(first.stdout.str())
+    assert len({tuple(command[:3]) for command in commands}) == len(commands)
+    file = pytester.path / "lab.yaml"
+    second = run(pytester, *selection, "--plan", inventory=file.read_text())
+    assert (second.ret, printed_commands(second.stdout.str())) == (0, [])
+    return load(file).may_break("box")
 
 
 def test_new_consents_cover_shipped_scenarios_and_only_the_units_of_custom_ones(pytester):
+    pytester.makepyfile(test_mine=SCENARIOS)
     shipped = f"{ROOT}/scenarios/test_wrong_clock.py"
-    heading, consents = plan_and_paste(pytester, "    may_break: {}\n", shipped, "test_mine.py")
-    assert heading == "replace may_break of nodes.box with:"
+    consents = plan_and_allow(pytester, HOST, shipped, "test_mine.py")
     assert {fault: consent.units for fault, consent in consents.items()} == {
         "clock-step": (),
         "service-kill": ("redis-server",),
@@ -75,26 +70,36 @@ def test_new_consents_cover_shipped_scenarios_and_only_the_units_of_custom_ones(
     }
 
 
-def test_present_consents_are_kept_and_each_change_is_named(pytester):
+def test_present_consents_are_renewed_or_extended(pytester):
+    pytester.makepyfile(test_mine=SCENARIOS)
     before = parse(HOST + PRESENT, "home.yaml").may_break("box")
-    heading, after = plan_and_paste(pytester, PRESENT, "test_mine.py")
-    assert heading == (
-        "replace may_break of nodes.box with this line, which changes `until:` of service-kill; "
-        "changes `units:` of service-restart; changes `max_duration:` and `units:` of service-stop:"
-    )
+    after = plan_and_allow(pytester, HOST + PRESENT, "test_mine.py")
+    assert after["service-stop"].until == before["service-stop"].until
     assert after["reboot"] == before["reboot"]
     assert after["service-restart"].units == ("nginx", "wiki")
     assert after["service-stop"].max_duration == 45
     assert after["service-stop"].exclude_units == ("db",)
 
 
-def test_block_warns_of_a_service_consent_that_names_no_unit():
-    inventory = parse(HOST, "home.yaml")
-    wanted = {"service-kill": {}, "memory": {}, "service-stop": {"units": ("smbd",)}}
-    block = consent_block(inventory, "box", wanted, date(2027, 1, 1))
-    _, _, pasted = block.partition("\n")
-    assert "# without `units:` under service-kill, your" in pasted
-    assert parse(HOST + pasted, "home.yaml").may_break("box").keys() == wanted.keys()
+@pytest.mark.parametrize(
+    ("marker", "fixture", "expected"),
+    [
+        ('fault="reboot", then="clock-step"', "target_node", "box clock-step"),
+        ('fault="service-stop", needs_max_duration=True', "target_host", "box service-stop"),
+        ('fault="reboot"', "target_node", None),
+    ],
+)
+def test_skipped_drill_prints_its_command(pytester, marker, fixture, expected):
+    decorator = f'@pytest.mark.drill({marker}, budget="5m")'
+    pytester.makepyfile(test_mine=f"import pytest\n{decorator}\ndef test_it({fixture}): ...")
+    consents = "    may_break: {reboot: &valid {until: 2099-01-01}, service-stop: *valid}\n"
+    first = run(pytester, "test_mine.py", "--plan", inventory=HOST + consents)
+    commands = printed_commands(first.stdout.str())
+    assert [" ".join(command[1:3]) for command in commands] == [expected] * bool(expected)
+    if expected:
+        run_printed_commands(first.stdout.str())
+        inventory = (pytester.path / "lab.yaml").read_text()
+        run(pytester, "test_mine.py", "--plan", inventory=inventory).assert_outcomes(passed=1)
 
 
 @pytest.mark.parametrize("other_consents", ["{}", "{reboot: {until: 2099-01-01}}"])
@@ -104,10 +109,7 @@ def test_plan_prints_the_consent_of_a_target_that_is_selected_by_name(pytester, 
     pytester.makepyfile(test_mine=(ROOT / "scenarios/test_node_reboot.py").read_text())
     selection = ("test_mine.py", "-k", "test_node_reboot[box]")
 
-    plan = run(pytester, *selection, "--plan", inventory=inventory)
-    ((heading, line),) = re.findall(r"^consent +(.*)\n(.*)", plan.stdout.str(), re.MULTILINE)
-    assert (plan.ret, "nodes.box" in heading) == (3, True)
-    assert run(pytester, *selection, "--plan", inventory=f"{inventory}{line}\n").ret == 0
+    assert "reboot" in plan_and_allow(pytester, inventory, *selection)
 
     armed = run(pytester, *selection, "--arm", "home", inventory=inventory)
     armed.assert_outcomes()
