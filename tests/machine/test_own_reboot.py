@@ -234,7 +234,7 @@ def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason
     assert host.console(LEFTOVERS).check() == ""
 
 
-def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
+def test_reboot_is_refused_until_the_typed_sudo_password_is_stored(host):
     host.console(
         "echo admin:typed-secret | chpasswd; sed -i 's/NOPASSWD: //' /etc/sudoers.d/admin"
     ).check()
@@ -250,3 +250,9 @@ def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
     assert result.exit_code == 3, result
     assert "sudo on home would need a password" in result.output
     assert "inventory sudo-password home --inventory" in result.output
+
+    blackstart(host, "inventory sudo-password home <<END\ntyped-secret\nEND").check()
+    run_first_half(host)
+    host.boot()
+    wait_for_second_half(host)
+    assert read_only_attempt(host)["verdict"] == "pass"

@@ -6,12 +6,14 @@ The expected answers come from the tables in this file, and from the steps of an
 from __future__ import annotations
 
 import inspect
+import json
 import re
 from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 from unittest.mock import Mock
 
@@ -28,10 +30,12 @@ from blackstart.drills.faults.base import adapt_to_target
 from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import CommandResult
+from blackstart.loader.document import read_yaml
 from blackstart.model.site.inventory import DhcpServer, Inventory, Node
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.drills.fault_families import CASES, TOO_EARLY, copies, mark, shared_site
 from tests.support.drills.guard_inputs import answer
+from tests.support.guards.allow import run_printed_commands
 from tests.support.hosts.server_host import ServerHost, ServerRunner
 from tests.support.hosts.stock_host import Host, Runner
 from tests.support.sites.simulated import site_of
@@ -343,15 +347,29 @@ def as_written(consent: dict[str, Any]) -> dict[str, Any]:
     }
 
 
-def plan_drill(case: Case, may_break: dict[str, Any], first: Any = None) -> tuple[str, Any]:
-    """Return the refusal of the guard ``consent`` or an empty string, and the fault's plan."""
+def document_with(case: Case, may_break: dict[str, Any]) -> dict[str, Any]:
     document = deepcopy(document_of(case.inventory))
     for host, entries in may_break.items():
         entry = (document["nodes"] | document["guests"])[host]
         entry["may_break"] = {**entry.get("may_break", {}), case.name: None, **entries}
         if entry["may_break"][case.name] is None:
             del entry["may_break"][case.name]
-    world = SimulatedSiteState(Inventory.model_validate(document))
+    return document
+
+
+def after_printed_command(case: Case, may_break: dict[str, Any], refusal: str) -> dict[str, Any]:
+    """Return the hosts' consents after the command in a refusal has run."""
+    with TemporaryDirectory() as directory:
+        file = Path(directory, "lab.yaml")
+        file.write_text(json.dumps(document_with(case, may_break), default=str))
+        run_printed_commands(refusal, file)
+        document: Any = read_yaml(file.read_text()).data
+    return {host: (document["nodes"] | document["guests"])[host]["may_break"] for host in may_break}
+
+
+def plan_drill(case: Case, may_break: dict[str, Any], first: Any = None) -> tuple[str, Any]:
+    """Return the refusal of the guard ``consent`` or an empty string, and the fault's plan."""
+    world = SimulatedSiteState(Inventory.model_validate(document_with(case, may_break)))
     site = site_of(world)
     runner = RunnerWithServices(site.runner, has_units=case.name.startswith(("service", "nas")))
     site = replace(site, runner=runner, lists_services=True)
@@ -436,12 +454,12 @@ def check_consents(data: st.DataObject, function: str) -> None:
     )
     assert is_allowed == (not refusal), refusal
 
-    for _ in range(2 * len(case.hosts)):  # each line satisfies one host's limits, or its units
-        if line := re.search(r"\.(\w+)(?: with)?: (may_break: .*)", refusal):
-            may_break[line[1]] = YAML(typ="safe", pure=True).load(line[2])["may_break"]
+    for _ in range(2 * len(case.hosts)):  # each command satisfies one host's limits, or its units
+        if "inventory allow" in refusal:
+            may_break = after_printed_command(case, may_break, refusal)
             earlier, (refusal, _) = refusal, plan_drill(case, may_break, first)
             assert refusal != earlier
-    assert not refusal or "exclude_units" in refusal or "expired" in refusal
+    assert not refusal or "exclude_units" in refusal
 
 
 WITH_UNITS = [

@@ -28,6 +28,7 @@ ssh: {user: anna, port: 2222}
 nodes:
   nas:
     address: 192.0.2.10
+    role: nas
     may_break: &usual
       service-stop:
         until: '2020-01-01'  # ask first
@@ -157,7 +158,7 @@ def test_shipped_inventory_is_not_edited(tmp_path, monkeypatch):
         ("reboot", {}, {}),
         ("lease-renewal", {"after_restart": True}, {"after_restart": True}),
         ("nas-cut-off", {"pods": True}, {"pods": True}),
-        ("nas-cut-off", {"pods": True, "protocols": ("smb",)}, {"protocols": ("smb",)}),
+        ("nas-block", {"protocols": ("nfs", "smb")}, {"protocols": ("nfs", "smb")}),
         ("memory", {"duration": 300.0, "share": 85.0}, {"max_duration": 300, "max_share": 85}),
         (
             "service-stop",

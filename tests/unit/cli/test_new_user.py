@@ -109,11 +109,8 @@ def test_printed_commands_lead_a_new_user_from_an_empty_folder_to_a_drill(
     monkeypatch.setenv("PYTEST_ADDOPTS", "-p simulated_site -p no:cacheprovider")
     refused = person.type(plan)
     assert refused.code == 3
-    consent = re.search(r"below `(\w+:)` in (\S+),.*:\n(.+)$", refused.stderr)
-    assert consent is not None, refused
-    inventory = folder / consent[2]
-    node = f"\n  {consent[1]}\n"
-    inventory.write_text(inventory.read_text().replace(node, f"{node}{consent[3]}\n"))
+    done = person.type(refused.stderr.rpartition("run: ")[2])
+    assert done.code == 0, done
     done = person.type(plan)
     assert (done.code, reports) == (0, []), done
     assert person.next(done).endswith("the same command with --arm lab instead of --plan")

@@ -4,7 +4,7 @@ import io
 from copy import deepcopy
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
@@ -98,10 +98,13 @@ def documents(draw):
 def test_only_the_value_changes_in_any_layout(text, path, value):
     parent = expected = deepcopy(read_yaml(text).data)
     for key in path[:-1]:
+        assume(not isinstance(parent.get(key), list))
         if not isinstance(parent.get(key), dict):
             parent[key] = {}
         parent = parent[key]
-    parent[path[-1]] = value
+    old = parent.get(path[-1])
+    assume(not isinstance(old, dict))
+    value = parent[path[-1]] = [*old, value] if isinstance(old, list) else value
 
     edited = set_value(text, tuple(path), value)
 

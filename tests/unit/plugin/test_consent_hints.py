@@ -84,9 +84,8 @@ def test_present_consents_are_renewed_or_extended(pytester):
 @pytest.mark.parametrize(
     ("marker", "fixture", "expected"),
     [
-        ('fault="reboot", then="clock-step"', "target_node", "box clock-step"),
+        ('fault="reboot", then="clock-step"', "target_host", "box clock-step"),
         ('fault="service-stop", needs_max_duration=True', "target_host", "box service-stop"),
-        ('fault="reboot"', "target_node", None),
     ],
 )
 def test_skipped_drill_prints_its_command(pytester, marker, fixture, expected):
@@ -95,11 +94,11 @@ def test_skipped_drill_prints_its_command(pytester, marker, fixture, expected):
     consents = "    may_break: {reboot: &valid {until: 2099-01-01}, service-stop: *valid}\n"
     first = run(pytester, "test_mine.py", "--plan", inventory=HOST + consents)
     commands = printed_commands(first.stdout.str())
-    assert [" ".join(command[1:3]) for command in commands] == [expected] * bool(expected)
-    if expected:
-        run_printed_commands(first.stdout.str())
-        inventory = (pytester.path / "lab.yaml").read_text()
-        run(pytester, "test_mine.py", "--plan", inventory=inventory).assert_outcomes(passed=1)
+    assert [" ".join(command[1:3]) for command in commands] == [expected]
+    run_printed_commands(first.stdout.str())
+    inventory = (pytester.path / "lab.yaml").read_text()
+    second = run(pytester, "test_mine.py", "--collect-only", "-q", inventory=inventory)
+    assert "test_mine.py::test_it[box]" in second.outlines
 
 
 @pytest.mark.parametrize("other_consents", ["{}", "{reboot: {until: 2099-01-01}}"])

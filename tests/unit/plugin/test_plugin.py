@@ -294,7 +294,7 @@ def test_no_willing_target_is_unproven(pytester: pytest.Pytester) -> None:
     document["nodes"] = {"a1": {"address": "10.0.0.11"}}
     result = run(pytester, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == 3
-    result.stdout.fnmatch_lines(["consent *", "    may_break: {*: {until: 20??-??-??}}"])
+    result.stdout.fnmatch_lines(["consent * inventory allow a1 reboot --until 20??-??-?? *"])
 
 
 CPU_LOAD = ROOT / "scenarios/test_cpu_load.py"
@@ -313,7 +313,7 @@ def test_an_optional_drill_without_consent_is_left_out(
     result = run(pytester, "-k", chosen, "--arm", "lab", inventory=json.dumps(document))
     assert result.ret == code
     result.stdout.fnmatch_lines(
-        ["skipped * consents to cpu-load *", "consent *", "*may_break: *cpu-load: {until: *"]
+        ["skipped * consents to cpu-load *", "consent * inventory allow a1 cpu-load *"]
     )
 
 

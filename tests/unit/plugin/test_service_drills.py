@@ -70,7 +70,7 @@ def test_consent_without_units_skips_the_drill_and_the_plan_proposes_some(
     result = run(pytester, "--plan", a1={})
     assert result.ret == 0
     result.stdout.fnmatch_lines(["services  `units:` selects no service-restart drill on a1 *"])
-    result.stdout.fnmatch_lines(["consent *nodes.a1*", "*units: [[]postgresql@15-main]}}"])
+    result.stdout.fnmatch_lines(["consent * allow a1 * --units postgresql@15-main *"])
 
 
 @pytest.mark.extended

@@ -85,7 +85,7 @@ def test_a_drill_asks_once_for_the_consent_to_its_own_fault(home, monkeypatch):
     (cache_directory() / f"allure-{ALLURE_VERSION}.failed").write_text("offline")
     ran = run(home, "blackstart", "drill", "--inventory=lab.yaml", "--arm=lab", "-k", "guest_stop")
     assert ran.code == 3, ran.said
-    assert ran.said.count("may_break: {guest-stop:") == 1, ran.said
+    assert ran.said.count("inventory allow web guest-stop") == 1, ran.said
     assert "reboot" not in ran.said
     assert "ERROR" not in ran.said
 

@@ -75,14 +75,14 @@ def test_weaker_setting_needs_no_limit(tmp_path):
 @pytest.mark.parametrize(
     ("limits", "settings", "key"),
     [
-        ({}, {"duration": 31.0}, "max_duration: 31s"),
-        ({}, {"share": 81.0}, "max_share: 81%"),
-        ({"max_duration": 120.0}, {"duration": 300.0}, "max_duration: 5m"),
+        ({}, {"duration": 31.0}, "max_duration=31s"),
+        ({}, {"share": 81.0}, "max_share=81%"),
+        ({"max_duration": 120.0}, {"duration": 300.0}, "max_duration=5m"),
     ],
 )
 def test_setting_beyond_the_consent_is_refused_before_arming(tmp_path, limits, settings, key):
     harness = harness_with(tmp_path, **limits)
-    with pytest.raises(Refusal, match=f"does not allow .* of guests.box with: may_break: .*{key}"):
+    with pytest.raises(Refusal, match=f"does not allow .* inventory allow box .* --set {key}"):
         fill(harness, settings=settings)
     assert "deadman.arming" not in harness.steps()
 

@@ -64,9 +64,7 @@ def test_servers_of_the_pods_are_blocked(nas, servers):
 
 def test_consent_without_the_key_does_not_cover_pods():
     site, _ = node(MEDIA, VOLUME, declares_media=True)
-    with pytest.raises(
-        Rejected, match=r"nas:/srv/app at .* allow kube .* --set pods=true"
-    ):
+    with pytest.raises(Rejected, match=r"nas:/srv/app at .* allow kube .* --set pods=true"):
         cut_off_from_nas("kube").plan(site)
     site, _ = node(MEDIA, SAMBA, declares_media=True)
     plan = cut_off_from_nas("kube").plan(site)

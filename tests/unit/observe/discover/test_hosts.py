@@ -28,6 +28,7 @@ from blackstart.observe.discover.document import (
 )
 from blackstart.observe.discover.endpoints import parse_libvirt_url, parse_ssh_destination
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
+from tests.support.guards.allow import run_printed_commands
 from tests.support.servers.tls_server import Authority, serving
 from tests.support.sites.discovered_hosts import (
     ME,
@@ -294,6 +295,19 @@ def test_host_with_only_busybox_is_still_declared_as_a_node(tmp_path: Path) -> N
     (node,) = written(done).nodes.items()
     assert (node[0], node[1].role) == ("host-127-0-0-11", "nas")
     assert "could not read the Docker containers of host-127-0-0-11: exit 127" in done.stdout
+
+
+def test_site_option_names_a_new_inventory(tmp_path: Path) -> None:
+    file = tmp_path / "home.yaml"
+    with site(tmp_path, {ONE: plain("a", ONE)}) as home:
+        invalid = home.all("--site", "My Lab")
+        done = home.all("--site", "2030", "-o", str(file))
+        merged = home.all("--site", "other", "--merge", str(file))
+    assert (invalid.code, done.code, merged.code) == (2, 0, 2)
+    assert "'My Lab' is not a valid name" in invalid.stderr
+    run_printed_commands(done.stderr)
+    inventory = parse(file.read_text(), "home.yaml")
+    assert (inventory.site, [*inventory.may_break("a")]) == ("2030", ["reboot"])
 
 
 def test_discover_compare_shows_differences_in_both_directions_without_writing(

@@ -16,6 +16,7 @@ from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
+from blackstart.loader.inventory import load
 from blackstart.model.faults.strength import KEY, STEP
 from blackstart.model.faults.undo import StartGuestStep
 from blackstart.plugin.drill_options import is_ci_job
@@ -25,6 +26,7 @@ from blackstart.verify.automation.outlook import next_drill_time, read_outlook
 from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause
 from tests import preloaded
 from tests.support.drills.fault_families import copies
+from tests.support.guards.allow import run_printed_commands
 
 NOW = datetime.now(UTC)
 SCENARIO = """\
@@ -100,9 +102,15 @@ def obstacles(*words, due=NOW):
 def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_remedies():
     record_drills("test_node_reboot[box]", "reboot", 2)
     consent, practised = obstacles("-k", "test_node_reboot[box]", due=NOW + timedelta(days=8))
-    assert "extend `until:`" in consent
+    assert f"allow box reboot --until {NOW + timedelta(days=8 + 365):%F} --inventory " in consent
     assert "2 of 3 attended passes" in practised
     assert practised.endswith("blackstart schedule run weekly")
+
+
+@pytest.mark.extended
+def test_drill_without_any_consenting_target_is_named_with_a_command_that_works():
+    run_printed_commands(obstacles("-k", "test_clock_ahead")[0])
+    assert "clock-step" in load(Path("lab.yaml")).may_break("box")
 
 
 def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
@@ -118,7 +126,7 @@ def test_rehearsal_is_checked_for_its_planned_host_and_guests():
     Path("plan.json").write_text(plan.model_dump_json())
     scenario = resolve_test_argument("scenarios/test_restore.py")
     consent, practised = obstacles(scenario, "--rehearsal=plan.json")
-    assert "rehearsal: {until: " in consent
+    assert "allow box rehearsal --until " in consent
     assert "0 of 3 attended passes with the guest web" in practised
 
 
@@ -167,7 +175,7 @@ def test_limit_of_the_consent_is_checked_against_the_recorded_plan():
     Path("test_mine.py").write_text(SCENARIO.replace("cpu-load", "memory"))
     record_drills("test_own", "memory", 3, undo=(StartGuestStep(vmid=101, tool="qm"),))
     (refusal,) = obstacles("test_mine.py")
-    assert "max_share: 100%" in refusal
+    assert "--set max_share=100%" in refusal
 
 
 @pytest.mark.extended
