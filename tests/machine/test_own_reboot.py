@@ -4,25 +4,20 @@ from __future__ import annotations
 
 import json
 import shlex
-import sys
 from datetime import date, timedelta
 
 import pytest
 
 from blackstart.drivers.time import SystemClock, wait_for
 from tests.support.machines.debian.host import TIMEOUT_S, debian_host
+from tests.support.machines.debian.installation import PYTHON, install_blackstart
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(5 * TIMEOUT_S)]
 
 UNIT = "blackstart-after-reboot-home.service"
-PYTHON = "/opt/blackstart/bin/python3"
-SETUP = f"""
-chmod o+x /root  # Python may be installed there
-mkdir -p /opt/blackstart/bin /srv/site
-ln -s {shlex.quote(sys.executable)} {PYTHON}
-cp {shlex.quote(sys.prefix)}/pyvenv.cfg /opt/blackstart/
-ln -s {shlex.quote(sys.prefix)}/lib /opt/blackstart/lib
+SETUP = """
+mkdir -p /srv/site
 chown admin: /srv/site
 cat >/etc/systemd/system/notes.service <<END
 [Service]
@@ -53,11 +48,7 @@ LEFTOVERS = "find /etc/systemd /run/systemd/system /srv/site -name 'blackstart-*
 @pytest.fixture
 def host(tmp_path):
     with debian_host(tmp_path) as host:
-        source = (str(ROOT / name) for name in ("blackstart", "checks", "inventory", "scenarios"))
-        for path in sorted({sys.base_prefix, sys.prefix, *source} - {"/usr"}):
-            target = f"/run/host/root{path}"
-            host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
-        host.reboot()
+        install_blackstart(host)
         host.console(SETUP).check()
         blackstart(host, "discover --host localhost -o home.yaml").check()
         host.console(EDIT_INVENTORY).check()

@@ -639,11 +639,11 @@ class FaultPlanPrinter(DrillObserver):
             self.write(format_line("", text))
 
     def _write_guard(self, note: ProgressMessage) -> None:
-        if self.is_verbose or (note.data.get("is_warning") and note not in self.reported):
+        if not (self.is_verbose or note.data.get("is_warning")):
+            self._unlisted_guards.add(note.data["guard"])
+        elif self.is_verbose or note not in self.reported:
             self.write(format_line("guard", note))
             self.reported.add(note)
-        else:
-            self._unlisted_guards.add(note.data["guard"])
 
     def drill_end(self, directory: Path) -> None:
         """Write the forecast or what was left out, and each refusal that is new in this run."""
@@ -670,8 +670,8 @@ class FaultPlanPrinter(DrillObserver):
             hidden = ["them", *["the forecast"] * (summary.forecast is not None)]
             if untested := summary.strength.untested:
                 hidden.append(count(len(untested), "untested case"))
-            guards = count(len(self._unlisted_guards), "safety check")
-            yield format_line("guards", f"{guards} passed; -v shows {join_with_and(hidden)}")
+            passed = len(self._unlisted_guards)
+            yield format_line("guards", f"{passed} passed; -v shows {join_with_and(hidden)}")
         for reason in summary.refused:
             if reason not in self.reported:
                 yield format_line("refused", reason)

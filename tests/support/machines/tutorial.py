@@ -52,18 +52,21 @@ class TutorialSite:
 
 
 @contextmanager
-def tutorial_site(directory: Path, source: Path = ROOT) -> Iterator[TutorialSite]:
-    """Boot the computer. Its shell starts in a copy of ``source``."""
+def tutorial_site(
+    directory: Path, source: Path = ROOT, network: Path | None = None
+) -> Iterator[TutorialSite]:
+    """Boot the computer, on its own network or in ``network``. Its shell starts in a clone."""
     disk = directory / "nas"
     home = disk / HOME.lstrip("/")
     home.mkdir(parents=True)
     (disk / "before-boot").write_text(WRITABLE_ETC + UNITS_ON_DISK)
     _copy_tracked_files(source, home / "blackstart")
     programs = [str(cache())] if cache().is_dir() else []
-    with machine(disk, *programs, *_provide_dependencies(home)) as host:
-        links = (f"link set {name} up" for name in ("lo", "eth0", "switch"))
-        nic = ("link add eth0 type veth peer switch", f"address add {ADDRESS}/24 dev eth0")
-        run_ip(host.own_network, *nic, *links)
+    with machine(disk, *programs, *_provide_dependencies(home), network=network) as host:
+        if network is None:
+            links = (f"link set {name} up" for name in ("lo", "eth0", "switch"))
+            nic = ("link add eth0 type veth peer switch", f"address add {ADDRESS}/24 dev eth0")
+            run_ip(host.own_network, *nic, *links)
         host.unit("multi-user.target", "[Unit]")
         shell(host, SETUP)
         _log_in(host)

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from blackstart.loader.inventory import load
+from blackstart.model.results.reasons import PLAIN_NAMES
 from tests.support.paths import ROOT
 from tests.support.rack.command import slowness
 
@@ -23,8 +24,9 @@ INVENTORY = ROOT / "inventory" / "rack.yaml"
 BOUND_S = 900.0
 """Guard, baseline, boot, the scenario's budget of 8 m, settling, and evidence: with room."""
 LABELLED = re.compile(
-    r"(?P<verdict>fail|unproven) +(?P<name>[a-z-]+) \[(?P<target>\S+)\]: (?P<why>.*)"
+    r"(?P<verdict>fail|unproven) +(?P<name>[a-z -]+) \[(?P<target>\S+)\]: (?P<why>.*)"
 )
+STORED_NAMES = {plain: stored for stored, plain in PLAIN_NAMES.items()}
 COLOURING = {"FORCE_COLOR", "PY_COLORS", "CLICOLOR_FORCE"}
 COMPARISONS = {"nothing-else-changed", "came-back"}
 
@@ -62,7 +64,7 @@ class Told:
         """Reasons by invariant and target, as the terminal's last lines give them."""
         found = (LABELLED.fullmatch(line) for line in self.terminal.splitlines())
         return {
-            (match["name"], match["target"]): match["why"]
+            (STORED_NAMES.get(match["name"], match["name"]), match["target"]): match["why"]
             for match in found
             if match is not None and match["verdict"] == verdict
         }

@@ -156,9 +156,24 @@ class DebianHost:
         in_home = ("env", f"--chdir={self.home}")
         return self._run(shlex.join(command), *self._enter_client(), *in_home, *command)
 
+    @property
+    def client_network(self) -> Path:
+        """The client's network namespace, whose bridge ``lan0`` leads to the host."""
+        return Path(f"/proc/{self._client_pid()}/ns/net")
+
+    def _client_pid(self) -> int:
+        return _first_child(_first_child(self._supervisor.pid))
+
     def _enter_client(self) -> tuple[str, ...]:
-        pid = _first_child(_first_child(self._supervisor.pid))
-        return "nsenter", f"--target={pid}", "--mount", "--net", "--pid", "--uts", "--ipc"
+        return (
+            "nsenter",
+            f"--target={self._client_pid()}",
+            "--mount",
+            "--net",
+            "--pid",
+            "--uts",
+            "--ipc",
+        )
 
     def _init_pid(self) -> str | None:
         processes = self.cgroup / f"{self._boots}/payload/init.scope/cgroup.procs"

@@ -1,0 +1,30 @@
+"""Make this checkout's blackstart available on a Debian host, which reaches no registry."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+
+from tests.support.machines.debian.host import DebianHost
+from tests.support.paths import ROOT
+
+PYTHON = "/opt/blackstart/bin/python3"
+_SETUP = f"""
+chmod o+x /root  # Python may be installed there
+mkdir -p /opt/blackstart/bin
+ln -s {shlex.quote(sys.executable)} {PYTHON}
+cp {shlex.quote(sys.prefix)}/pyvenv.cfg /opt/blackstart/
+ln -s {shlex.quote(sys.prefix)}/lib /opt/blackstart/lib
+printf '#!{PYTHON}\\nfrom blackstart.cli.main import main\\nmain()\\n' >/usr/local/bin/blackstart
+chmod +x /usr/local/bin/blackstart
+"""
+
+
+def install_blackstart(host: DebianHost) -> None:
+    """Mount this Python environment and the source on the host, which reboots for that."""
+    source = (str(ROOT / name) for name in ("blackstart", "checks", "inventory", "scenarios"))
+    for path in sorted({sys.base_prefix, sys.prefix, *source} - {"/usr"}):
+        target = f"/run/host/root{path}"
+        host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
+    host.reboot()
+    host.console(_SETUP).check()
