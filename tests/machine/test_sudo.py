@@ -184,7 +184,7 @@ def test_sudo_password_is_stored_only_if_the_host_needs_and_accepts_it(host, tmp
             [sys.executable, "-m", "blackstart", *arguments, "--inventory", "home.yaml"],
             input=stdin,
             cwd=tmp_path,
-            env={**os.environ, "XDG_STATE_HOME": str(tmp_path / "state")},
+            env={**os.environ, "BLACKSTART_SUDO": "yes", "XDG_STATE_HOME": str(tmp_path / "state")},
             capture_output=True,
             text=True,
             timeout=120,

@@ -44,7 +44,7 @@ nodes:
     ssh:
       user: ben
 guests:
-  vm: {node: nas, vmid: 100, kind: qemu, mac: "02:00:00:00:00:20", address: 192.0.2.20, ssh: true}
+  vm: {node: web, vmid: 100, kind: qemu, mac: "02:00:00:00:00:20", address: 192.0.2.20, ssh: true}
 """
 ALONE = SITE.replace(" &usual", "").replace("    may_break: *usual\n", "")
 UNTIL = ("--until", "2099-12-31")

@@ -109,7 +109,7 @@ def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_re
 
 @pytest.mark.extended
 def test_drill_without_any_consenting_target_is_named_with_a_command_that_works():
-    run_printed_commands(obstacles("-k", "test_clock_ahead")[0])
+    run_printed_commands(obstacles("-k", "test_clock_goes_back")[0])
     assert "clock-step" in load(Path("lab.yaml")).may_break("box")
 
 
