@@ -36,7 +36,7 @@ _LISTS = ("units", "exclude_units", "protocols")
 _CODECS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 
 
-@click.command(short_help="Allow one fault on one host, or renew that consent.")
+@click.command()
 @click.argument("host")
 @click.argument("fault")
 @click.option("--until", required=True, metavar="YYYY-MM-DD", help="The consent's last day.")
@@ -62,10 +62,11 @@ def allow(  # noqa: PLR0913, PLR0917
     settings: tuple[str, ...],
     inventory_file: str,
 ) -> None:
-    """Allow drills to inject FAULT into HOST until a date, and show the change to the inventory.
+    """Allow FAULT on HOST until a date.
 
-    An existing consent keeps every key that you do not give, and its lists only gain the names that
-    you give. The rest of the file is not reformatted, and no other host's consent changes.
+    This edits the inventory, and prints the change. An existing consent keeps every key that you do
+    not give, and its lists only gain the names that you give. The rest of the file is not
+    reformatted, and no other host's consent changes.
 
     \b
       blackstart inventory allow nas reboot --until 2030-12-31
@@ -115,11 +116,11 @@ def _parse_setting(setting: str, present: Mapping[str, Any]) -> dict[str, object
     return {key: [*names, *added] if added else old}
 
 
-@click.command("sudo-password", short_help="Store a host's sudo password for unattended runs.")
+@click.command("sudo-password")
 @click.argument("host")
 @INVENTORY
 def sudo_password(host: str, inventory_file: str) -> None:
-    """Store the sudo password of HOST, so that runs without a terminal can use it.
+    """Store HOST's sudo password for unattended runs.
 
     The password is prompted for, or read from standard input, and tested on the host. It is saved
     in a file that only you can read, below ~/.local/state/blackstart, and the host's `ssh:` section

@@ -20,7 +20,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.errors import DriverError, Unreachable
 from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.inventory import Inventory
-from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.invocation import blackstart_command, inventory_file
 
 CONSENT = "twin-snapshot"
 """The name under ``may_break:`` that allows snapshots."""
@@ -86,6 +86,8 @@ def _refusal(inventory: Inventory, name: str) -> str | None:
     """Return why the owner does not allow a snapshot now, if so."""
     consent, now = inventory.may_break(name).get(CONSENT), time.time()
     today = datetime.fromtimestamp(now, UTC).date()
+    if consent is None and inventory_file() is None:  # there is no file to edit
+        return f"it needs an inventory in which {name} consents to {CONSENT}"
     if consent is None or today > consent.until:
         remedy = f"to allow one, run: {consent_command(inventory, name, CONSENT, {}, today)}"
         if consent is None:

@@ -161,8 +161,8 @@ def test_site_lock_stays_held_until_the_last_of_several_snapshots_is_released(na
 @pytest.mark.parametrize(
     ("consent", "reason"),
     [
-        ("{reboot: {until: 2100-01-01}}", "twin-snapshot --until "),
-        ("{twin-snapshot: {until: 2020-01-01}}", "expired on 2020-01-01"),
+        ("{reboot: {until: 2100-01-01}}", "consents to twin-snapshot"),
+        ("{twin-snapshot: {until: 2020-01-01}}", "expired on 2020-01-01; to allow one, run: "),
     ],
 )
 def test_host_is_not_snapshotted_without_valid_twin_snapshot_consent(nas, consent, reason):
