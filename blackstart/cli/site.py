@@ -80,8 +80,9 @@ def require_site(inventory: Inventory) -> None:
     context = click.get_current_context()
     if not context.meta.get(_HAS_NO_SITE) or location_of(inventory).is_up:
         return
+    name = context.command_path.removeprefix(f"{context.find_root().info_name} ")
     choices = (
-        (f"{context.info_name} --inventory FILE", "if you have an inventory; keep other arguments"),
+        (f"{name} --inventory FILE", "if you have an inventory; keep other arguments"),
         ("discover --host root@HOST -o home.yaml", "write one"),
         ("verify root@HOST", "check a host without one"),
         ("rack up", "start the practice cluster"),

@@ -246,4 +246,6 @@ def test_reboot_is_refused_until_the_typed_sudo_password_is_stored(host):
     run_first_half(host)
     host.boot()
     wait_for_second_half(host)
-    assert read_only_attempt(host)["verdict"] == "pass"
+    blackstart(host, "history --json history.json")
+    (drill,) = json.loads(host.console("cat /srv/site/history.json").check())["drills"]
+    assert {attempt["verdict"] for attempt in drill["attempts"]} == {"unproven", "pass"}
