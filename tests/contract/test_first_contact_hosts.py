@@ -73,7 +73,7 @@ def test_what_is_printed_leads_to_the_plan_of_a_drill(owner: Owner) -> None:
     assert owner.said.startswith("GO ")
     assert owner.goes_on() == 3  # drill --plan: nothing may be broken yet
     assert "inventory allow web1 reboot --until " in owner.said
-    owner.declares()
+    owner.allows()
     assert owner.types(owner.typed[-1]) == 0, "the same command again"
     assert "reboot web1" in owner.said
     assert len(owner.typed) < MOST

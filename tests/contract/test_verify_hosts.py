@@ -46,7 +46,7 @@ def test_one_command_answers_and_leads_on_to_a_drill(owner: Owner, web: Host) ->
     assert owner.goes_on() == 0  # the same with --save
     assert owner.goes_on() == 3  # drill --plan: nothing may be broken yet
     assert "inventory allow web1 reboot --until " in owner.said
-    owner.declares()
+    owner.allows()
     assert owner.types(owner.typed[-1]) == 0, "the same command again"
     assert "reboot web1" in owner.said
 

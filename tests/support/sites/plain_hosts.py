@@ -13,7 +13,7 @@ from tests.support.sites.loopback_site import Host, sections
 from tests.support.vendors.recording_servers import blackstart
 
 NEXT = re.compile(r"^next:? +blackstart (.+)$", re.MULTILINE)
-ENTRY = re.compile(r"`?(power_returns|may_break): (\{.*?\}\}?)")
+ENTRY = re.compile(r"`?(power_returns): (\{.*?\}\}?)")
 
 
 @dataclass
@@ -37,6 +37,11 @@ class Owner:
         (following,) = NEXT.findall(self.said)
         return self.types(following)
 
+    def allows(self) -> None:
+        """Run the printed command that gives a consent."""
+        (arguments,) = re.findall(r"blackstart (inventory allow .+)", self.said)
+        assert blackstart(self.home, *shlex.split(arguments)).returncode == 0
+
     def declares(self) -> None:
         """Put every printed entry at each node that can have it."""
         yaml, file = YAML(), self.home / "home.yaml"
@@ -46,8 +51,7 @@ class Owner:
         for key, entry in found:
             filled = entry.replace("DATE", "2099-12-31").replace("WHAT", "its firmware")
             for node in document["nodes"].values():
-                if key != "may_break" or node.get("ssh") != "none":
-                    node.setdefault(key, {}).update(yaml.load(filled))
+                node.setdefault(key, {}).update(yaml.load(filled))
         with file.open("w") as stream:
             yaml.dump(document, stream)
 

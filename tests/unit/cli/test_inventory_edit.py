@@ -18,6 +18,7 @@ from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.consent_hint import consent_command
 from blackstart.runtime.invocation import repeating_options
+from tests.support.drills import command_line
 from tests.support.guards.allow import run_printed_commands
 from tests.support.paths import ROOT
 
@@ -183,6 +184,14 @@ def test_suggested_command_gives_the_consent_for_a_year(file, fault, values, exp
 def test_valid_consent_is_either_extended_or_renewed(file, values, options):
     command = consent_command(load(file), "nas", "service-stop", values, date(2019, 12, 31))
     assert command.endswith(f" inventory allow nas service-stop --until {options}")
+
+
+@pytest.mark.extended
+def test_custom_fault_can_be_allowed(tmp_path):
+    assert command_line.run(tmp_path, "blackstart", "init").code == 0
+    arguments = ("inventory", "allow", "app", "hidden-page", "--until", "2098-01-01")
+    result = command_line.run(tmp_path, "blackstart", *arguments, "--inventory=inventory/site.yaml")
+    assert "+      hidden-page: {until: 2098-01-01}  # the custom fault" in result.said
 
 
 def test_only_these_commands_edit_an_inventory():
