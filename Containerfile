@@ -20,7 +20,7 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends python3-venv \
     && python3 -m venv /opt/blackstart
 COPY . /src
-RUN /opt/blackstart/bin/pip install --no-cache-dir '/src[notify,mqtt,dask]'
+RUN /opt/blackstart/bin/pip install --no-cache-dir '/src[mqtt,dask]'
 
 FROM runtime
 COPY --from=build /opt/blackstart /opt/blackstart

@@ -97,6 +97,6 @@ def _starter_files() -> dict[Path, str]:
     files[SCHEMA] = json.dumps(json_schema(), indent=1) + "\n"
     if requirement := portable_requirement("report"):
         files[NIGHTLY] = files[NIGHTLY].replace(SOURCE, f"BLACKSTART: {json.dumps(requirement)}")
-    if requirement := portable_requirement("report", "notify", allow_local=True):
+    if requirement := portable_requirement("report", allow_local=True):
         files[TOX] = files[TOX].replace(TOX_SOURCE, requirement.replace("#", r"\#"))
     return files

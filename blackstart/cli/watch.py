@@ -32,12 +32,11 @@ from blackstart.runtime.signals import (
     run_forwarding_signals,
     signals_as_interrupts,
 )
-from blackstart.secrets import resolve
 from blackstart.ui.output import console
 from blackstart.ui.terminal import print_line
 from blackstart.verify.automation import publish, systemd
 from blackstart.verify.automation.message import Notification
-from blackstart.verify.automation.notify import DRILLS, send_message
+from blackstart.verify.automation.notify import DRILLS, find_destination_errors, send_message
 from blackstart.verify.automation.schedule import cron_command, reject_environment_secrets
 from blackstart.verify.automation.watch import reboots
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint, read_fingerprints
@@ -374,15 +373,9 @@ def _build_run_command(file: Path, calendar: str, twin: Mapping[str, str | None]
 
 
 def _check_destinations(inventory: Inventory) -> None:
-    """Raise an error now for a destination that could never be notified. Nothing is sent."""
-    from blackstart.drivers.notify import service_name
-
-    if inventory.notify is not None:
-        for reference in inventory.notify.to:
-            if service_name(resolve(reference, None).get_secret_value()) == "unknown":
-                raise UsageError(f"{reference} does not contain a URL that Apprise recognises")
-        if inventory.notify.alive is not None:
-            resolve(inventory.notify.alive, None)
+    """Raise an error now for a destination that could never be notified."""
+    if error := next(find_destination_errors(inventory), None):
+        raise UsageError(error)
 
 
 def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, HostFingerprint]:

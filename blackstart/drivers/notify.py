@@ -25,12 +25,7 @@ TOTAL_TIMEOUT_S = ATTEMPTS * (REQUEST_TIMEOUT_S + PAUSE_S) + paced(30.0)
 
 
 def send(urls: Mapping[str, str], title: str, body: str, *, good: bool) -> Mapping[str, str]:
-    """Send a message, with secrets masked, to each Apprise URL; return the errors by URL name.
-
-    Raises ``ModuleNotFoundError`` if Apprise is not installed.
-    """
-    import apprise  # noqa: F401, PLC0415 - fail early if it is missing
-
+    """Send a message, with secrets masked, to each Apprise URL; return the errors by URL name."""
     title, body = mask(title), mask(body)
     calls = {name: partial(_send_to_url, url, title, body, good) for name, url in urls.items()}
     return _error_messages(gather(calls, workers=8, timeout_s=TOTAL_TIMEOUT_S))
@@ -39,7 +34,7 @@ def send(urls: Mapping[str, str], title: str, body: str, *, good: bool) -> Mappi
 def service_name(url: str) -> str:
     """Return the name of the service behind an Apprise URL, such as ntfy, or else ``unknown``.
 
-    The name contains no part of the URL. Raises ``ModuleNotFoundError`` without Apprise.
+    The name contains no part of the URL.
     """
     import apprise  # noqa: PLC0415
 

@@ -11,7 +11,7 @@ imported, so the outlook cannot see a bug in a scenario, or a second fault that 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
@@ -28,13 +28,14 @@ from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
-from blackstart.errors import BlackstartError, JournalError
+from blackstart.errors import BlackstartError, JournalError, UsageError
 from blackstart.model.faults import strength
 from blackstart.model.faults.parameters import limited_to
 from blackstart.model.faults.settings import settings_for
+from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.faults.table import kind_of
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
-from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.inventory import Inventory, Node
 from blackstart.model.site.without_ssh import cold_start_nodes
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.plugin.census import connect_site
@@ -70,6 +71,8 @@ class RunPrecheckPlugin:
 
     inventory: Inventory
     notes: list[str] = field(default_factory=list)
+    consents: list[tuple[str, str]] = field(default_factory=list)
+    skipped_guards: frozenset[str] = frozenset()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
@@ -79,7 +82,7 @@ class RunPrecheckPlugin:
         except BlackstartError as error:
             obstacles = (RunRefusalReason(key="error", text=str(error)),)
         notes = (*self.notes, *describe_file_matches(session.config, session.items))
-        outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes)
+        outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes, consents=(*self.consents,))
         text = mask_record(outlook.model_dump_json())
         Path(session.config.getoption("outlook")).write_text(text, "utf-8")
         return True
@@ -97,7 +100,15 @@ class RunPrecheckPlugin:
                 key="error", text="its arguments select no drill that can run here"
             )
         else:
-            with connect_site(session.config, self.inventory, None) as site:
+            with ExitStack() as stack:
+                try:
+                    site = stack.enter_context(connect_site(session.config, self.inventory, None))
+                except UsageError as error:  # an unreadable secret must not hide other obstacles
+                    yield RunRefusalReason(key="error", text=str(error))
+                    bare = _without_endpoints(self.inventory)
+                    site = stack.enter_context(connect_site(session.config, bare, None))
+                    site = replace(site, inventory=self.inventory, state_readers={})
+                    self.skipped_guards = frozenset({"out-of-band"})
                 for item, fault in drills.items():
                     yield from self._check_drill(item, fault, site)
 
@@ -116,7 +127,13 @@ class RunPrecheckPlugin:
             return
         # No list of consents follows an outlook, so each refusal must contain its own remedy.
         terms = replace(terms_of(item, is_unattended=True), use_consent=None)
-        refusals = dict(_run_guards(item, fault, site, terms))
+        plan, names = _expected_plan(item, fault, site.inventory, terms)
+        self.consents += plan.required_consents
+        if _lacks_allow_self(item, site, terms, plan):
+            text = f"own-path: {item.name} affects this machine; to permit that, add {ALLOW_SELF}"
+            yield RunRefusalReason(key=f"{item.name} self", text=text, missing_option=ALLOW_SELF)
+            terms = replace(terms, allow_self=True)
+        refusals = dict(_run_guards(item, site, terms, plan, names - self.skipped_guards))
         # The remedy for `practised` is an attended run, which the other guards must admit.
         for guard in sorted(refusals, key=lambda name: name == "practised"):
             label = f"{guard}, as of that run" if guard in DATED_GUARDS else guard
@@ -131,20 +148,32 @@ class RunPrecheckPlugin:
             )
 
 
-def _run_guards(
-    item: pytest.Item, fault: str, site: SiteDrivers, terms: DrillOptions
-) -> Iterator[tuple[str, str | None]]:
-    """Yield the name and the refusal of each guard that would refuse the drill."""
-    due = item.config.getoption("outlook_at")
-    if item.config.getoption("refuse_blockers"):
-        day = datetime.fromtimestamp(due, UTC).date()
-        blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
-        terms = replace(terms, blockers=blockers, refuse_blockers=True)
+def _without_endpoints(inventory: Inventory) -> Inventory:
+    """Return an inventory of the same nodes that needs no secret, and contacts none of them."""
+    nodes = {name: Node(address=node.address, ssh="none") for name, node in inventory.nodes.items()}
+    return Inventory(site=inventory.site, domain=inventory.domain, nodes=nodes)
+
+
+def _lacks_allow_self(
+    item: pytest.Item, site: SiteDrivers, terms: DrillOptions, plan: FaultPlan
+) -> bool:
+    """Return whether the guard ``own-path`` refuses a drill only for lack of ``--allow-self``."""
+    refused, refused_if_allowed = (
+        any(_run_guards(item, site, options, plan, frozenset({"own-path"})))
+        for options in (terms, replace(terms, allow_self=True))
+    )
+    return refused and not refused_if_allowed
+
+
+def _expected_plan(
+    item: pytest.Item, fault: str, inventory: Inventory, terms: DrillOptions
+) -> tuple[FaultPlan, frozenset[str]]:
+    """Return what is known of a drill's plan, and the guards that can decide about that."""
     names = DATED_GUARDS | PERSISTENT_GUARDS | INVENTORY_GUARDS
     if batch := current_parameters(item).get(BATCH_FIXTURE):
         plan = FaultPlan(fault, batch.host, FaultReversibility.REVERSIBLE, (), ())
         plan = plan.with_parameters({RESTORED_GUESTS: [copy.point.guest for copy in batch.copies]})
-    elif (recorded := _recorded_plan(site.inventory, terms)) is not None:
+    elif (recorded := _recorded_plan(inventory, terms)) is not None:
         plan = recorded
         names |= {"witness"}
     else:
@@ -152,7 +181,23 @@ def _run_guards(
         if not (fault and plan.target):  # the scenario's code chooses them
             names -= {"consent", "blockers"}
         elif kind_of(fault).takes_all_down:
-            plan = replace(plan, consent_required_from=cold_start_nodes(site.inventory))
+            plan = replace(plan, consent_required_from=cold_start_nodes(inventory))
+    return plan, names
+
+
+def _run_guards(
+    item: pytest.Item,
+    site: SiteDrivers,
+    terms: DrillOptions,
+    plan: FaultPlan,
+    names: frozenset[str],
+) -> Iterator[tuple[str, str | None]]:
+    """Yield the name and the refusal of each of these guards that would refuse the drill."""
+    due = item.config.getoption("outlook_at")
+    if item.config.getoption("refuse_blockers"):
+        day = datetime.fromtimestamp(due, UTC).date()
+        blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
+        terms = replace(terms, blockers=blockers, refuse_blockers=True)
     facts = SiteFacts(taken_at=site.clock.wall())
     now = SafetyGuardContext(site, terms, plan, facts, is_outlook=True)
     contexts = dict.fromkeys(DATED_GUARDS, replace(now, site=replace(site, clock=_FixedClock(due))))

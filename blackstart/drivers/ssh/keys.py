@@ -106,6 +106,15 @@ class SshKeyAuthStrategy:
                 )
 
 
+def find_locked_keys(files: Sequence[Path]) -> list[Path]:
+    """Return the key files that have a passphrase."""
+    locked: list[Path] = []
+    for path in files:
+        with suppress(OSError):
+            _load_private_key(path, locked)
+    return locked
+
+
 def _load_private_key(path: Path, locked: list[Path]) -> list[PKey]:
     """Return the private key in a file, or nothing if paramiko cannot use it."""
     try:

@@ -6,14 +6,25 @@ from blackstart.model.values.observed import Record
 
 
 class RunRefusalReason(Record):
-    """A reason why the run would be refused. ``key`` stays the same while its ``text`` changes."""
+    """A reason why the run would be refused. ``key`` stays the same while its ``text`` changes.
+
+    ``missing_option`` is an option of the drill that would remove this reason.
+    """
 
     key: str
     text: str
+    missing_option: str = ""
 
 
 class DrillPrecheckResult(Record):
-    """The obstacles to a run, and notes about the drills that it selects."""
+    """The obstacles to a run, and notes about the drills that it selects.
+
+    Attributes:
+        later_obstacles: What admits this run, but would refuse one soon after it.
+        consents: The host and fault of each consent that the drills need.
+    """
 
     obstacles: tuple[RunRefusalReason, ...] = ()
     notes: tuple[str, ...] = ()
+    later_obstacles: tuple[RunRefusalReason, ...] = ()
+    consents: tuple[tuple[str, str], ...] = ()

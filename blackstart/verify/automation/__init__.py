@@ -4,6 +4,7 @@
 - ``schedule``, ``schedule_result``: unattended drills (``blackstart schedule``).
 - ``systemd``: the timers that start both.
 - ``outlook``: whether the next run of a schedule would be refused.
+- ``consent_expiry``: which consents end before one of the runs after that.
 - ``notify``, ``message``: notifications through Apprise, and the heartbeat.
 - ``publish``: the status page, ``metrics`` for Prometheus, and ``home_assistant``.
 """

@@ -130,7 +130,7 @@ def _describe_drill(
     new = [cause for cause in causes if cause not in listed]
     for cause in new[:MOST]:
         listed.add(cause)
-        yield f"  {_OPTION_PATH.sub(_with_absolute_path, cause)}"
+        yield f"  {with_absolute_paths(cause)}"
         if causes[cause]:
             yield from fix_lines(causes[cause], "    ")
     if len(new) > MOST:
@@ -158,10 +158,14 @@ def _causes_and_fixes(
     return dict.fromkeys((*summary.refused, *reasons), "")
 
 
-def _with_absolute_path(option: re.Match[str]) -> str:
-    """Make a printed command independent of the directory in which the drill ran."""
-    path = Path(option[2].strip("'"))
-    return f"{option[1]} {shlex.quote(str(path.absolute()))}" if path.exists() else option[0]
+def with_absolute_paths(text: str, directory: Path = Path()) -> str:
+    """Make the commands in a text independent of the directory for which they were printed."""
+
+    def absolute(option: re.Match[str]) -> str:
+        path = directory / option[2].strip("'")
+        return f"{option[1]} {shlex.quote(str(path.absolute()))}" if path.exists() else option[0]
+
+    return _OPTION_PATH.sub(absolute, text)
 
 
 def shorten(text: str, max_length: int | None) -> str:

@@ -11,14 +11,16 @@ from pathlib import Path
 
 import click
 
+from blackstart.drills.faults.base import PLAN
 from blackstart.drills.safety.journal import journals
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.open_drills import awaits_second_half
+from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
-from blackstart.errors import BlackstartError, JournalError, missing_dependency_error
+from blackstart.errors import BlackstartError, JournalError, Unproven, UsageError
 from blackstart.model.results.verdict import Verdict, worst
-from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.inventory import Inventory, Notify
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
 from blackstart.reports.findings.table import truncate_lines
@@ -26,11 +28,15 @@ from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime import directories
 from blackstart.secrets import resolve
+from blackstart.verify.automation import systemd
+from blackstart.verify.automation.consent_expiry import find_ending_consents
 from blackstart.verify.automation.message import (
     Notification,
     compose_drill_message,
     compose_message,
+    with_absolute_paths,
 )
+from blackstart.verify.automation.schedule import read_schedule, unit_name
 
 DRILLS = directories.DRILLS
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
@@ -68,19 +74,23 @@ def notifying_about_drills(
     try:
         yield exit_codes.append
     finally:
-        notify_about_drills(inventory, drills, before, next(iter(exit_codes), None), left_out)
+        exit_code, schedule = next(iter(exit_codes), None), _option(pytest_args, "--of-schedule")
+        notify_about_drills(inventory, drills, before, exit_code, left_out, schedule=schedule)
 
 
-def notify_about_drills(
+def notify_about_drills(  # noqa: PLR0913
     inventory: Inventory,
     drills: Path,
     earlier_journals: frozenset[Path],
     exit_code: int | None,
     left_out: Notification | None = None,
+    *,
+    schedule: str | None = None,
 ) -> None:
     """Send one notification about the new drills, if the inventory has ``notify:``.
 
     ``exit_code`` is pytest's, if it has ended. The deliveries are recorded in each drill's journal.
+    ``schedule`` names the schedule that started the drills.
     """
     journal_files = list_journal_files(drills) - earlier_journals
     if inventory.notify is None or awaits_second_half(file.parent for file in journal_files):
@@ -95,8 +105,26 @@ def notify_about_drills(
         is_worse = worst([summary.verdict, left_out.verdict]) is not summary.verdict
         first, second = (left_out, summary) if is_worse else (summary, left_out)
         summary = replace(first, body=f"{first.body}\n{second.body}")
+    warnings = _describe_ending_consents(inventory, recorded, schedule)
+    summary = replace(summary, body="\n".join([*warnings, summary.body]))
     sent_at = datetime.now(UTC)
     _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
+
+
+def _describe_ending_consents(
+    inventory: Inventory, recorded: Sequence[RecordedDrill], name: str | None
+) -> list[str]:
+    """Warn of each consent of these drills that ends soon, or before one of the next two runs."""
+    consents: list[tuple[str, str]] = []
+    for entry in (entry for drill in recorded for entry in drill.journal.of(PLANNED)):
+        with suppress(ValueError):
+            consents += PLAN.validate_python(entry.data["plan"]).required_consents
+    try:
+        schedule = read_schedule(systemd.unit_files(unit_name(name))[0]) if name else None
+        ending = [*find_ending_consents(inventory, consents, schedule, 2)]
+    except (UsageError, Unproven):
+        ending = [*find_ending_consents(inventory, consents, None, 0)]
+    return [with_absolute_paths(warning.text) for warning in ending]
 
 
 def _record_deliveries(
@@ -120,12 +148,17 @@ def _record_deliveries(
 
 def drills_directory(pytest_args: Sequence[str]) -> Path:
     """Return the directory that ``--drills`` names in pytest's arguments, or the default."""
+    named = _option(pytest_args, "--drills")
+    return directories.site_path(DRILLS) if named is None else Path(named)
+
+
+def _option(pytest_args: Sequence[str], name: str) -> str | None:
     for argument, following in pairwise((*pytest_args, "")):
-        if argument.startswith("--drills="):
-            return Path(argument.partition("=")[2])
-        if argument == "--drills":
-            return Path(following)
-    return directories.site_path(DRILLS)
+        if argument.startswith(f"{name}="):
+            return argument.partition("=")[2]
+        if argument == name:
+            return following
+    return None
 
 
 def list_journal_files(drills: Path) -> frozenset[Path]:
@@ -156,6 +189,24 @@ def _describe_slow_recoveries(
             for item in line.slower:
                 took, usual = format_duration(item.took_s), format_duration(item.usual_s)
                 yield f"{line.scenario}: {item.subject} recovered in {took}, usually {usual}"
+
+
+def find_destination_errors(inventory: Inventory) -> Iterator[str]:
+    """Yield an error for each destination that could never be notified. Nothing is sent."""
+    from blackstart.drivers.notify import service_name
+
+    destinations = inventory.notify or Notify()
+    for reference in filter(None, (*destinations.to, destinations.alive)):
+        try:
+            url = resolve(reference, None).get_secret_value()
+        except UsageError as error:
+            yield str(error)
+            continue
+        if reference in destinations.to and service_name(url) == UNKNOWN:
+            yield (
+                f"{reference} does not contain a URL that Apprise recognises, such as "
+                "ntfys://HOST/TOPIC"
+            )
 
 
 def send_with_heartbeat(
@@ -206,11 +257,8 @@ def _deliver_to_references(
             urls[reference] = resolve(reference, None).get_secret_value()
         except BlackstartError as error:
             errors[reference] = str(error)
-    try:
-        services |= {reference: service_name(url) for reference, url in urls.items()}
-        errors |= send_to(urls) if urls else {}
-    except ModuleNotFoundError as error:
-        errors |= dict.fromkeys(urls, str(missing_dependency_error(error) or error))
+    services |= {reference: service_name(url) for reference, url in urls.items()}
+    errors |= send_to(urls) if urls else {}
     for reference, reason in errors.items():
         click.echo(f"could not notify {reference}: {reason}", err=True)
     # Deliveries end up in evidence packs, which should not name the user's secret files.

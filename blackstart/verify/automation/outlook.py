@@ -5,65 +5,122 @@ from __future__ import annotations
 import subprocess
 import sys
 import tempfile
-from datetime import UTC, datetime, time
+from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 
+from blackstart.drills.safety.own_machine.unattended import second_half_environment
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
+from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
-from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.failures import describe_failure
+from blackstart.runtime.invocation import blackstart_command, module_command, repeating_options
 from blackstart.runtime.redaction import mask
 from blackstart.runtime.signals import child_environment
-from blackstart.verify.automation import systemd
-from blackstart.verify.automation.schedule import DrillSchedule, reject_environment_secrets
+from blackstart.verify.automation.consent_expiry import find_ending_consents
+from blackstart.verify.automation.message import with_absolute_paths
+from blackstart.verify.automation.schedule import DrillSchedule, find_environment_secrets
 
 TIMEOUT_S = paced(600.0)
-
-
-def next_drill_time(schedule: DrillSchedule) -> datetime | None:
-    """Return the next time of a schedule outside its pauses, or ``None`` if there is none."""
-    try:
-        due = systemd.next_elapse(schedule.calendar, datetime.now(UTC))
-        while pause := schedule.pause_on(due.astimezone().date()):
-            end = datetime.combine(pause.last, time(23, 59, 59)).astimezone()
-            due = systemd.next_elapse(schedule.calendar, end)
-    except (UsageError, ValueError, OverflowError):
-        return None
-    return due
+RUNS_AHEAD = 3
+"""How many runs a consent must cover."""
+LOGIN_TEST = "blackstart.cli.timer_logins"
 
 
 def read_outlook(schedule: DrillSchedule, due: datetime) -> DrillPrecheckResult:
-    """Run the guards for a schedule's run at ``due``. Raises ``Unproven`` if that is impossible."""
+    """Find all obstacles to the run at ``due``. Raises ``Unproven`` if that is impossible."""
     try:
         inventory = load(Path(schedule.inventory))
-        reject_environment_secrets(inventory)
     except UsageError as error:
         return _cannot_start(str(error))
     if inventory.rack is not None:
         raise Unproven("the practice rack is checked only when its drill starts")
     if is_drill_running(schedule.site):
         raise Unproven("a drill is running")
+    try:
+        guards = _run_guards(schedule, due)
+        logins = _test_logins(schedule, inventory, [host for host, _ in guards.consents])
+    except OSError as error:
+        return _cannot_start(str(error))
+    variables = find_environment_secrets(inventory)
+    obstacles = [*map(_describe_variable, variables), *logins.obstacles]
+    obstacles += _complete_refusals(schedule, guards, variables)
+    valid = [
+        (host, fault)
+        for host, fault in guards.consents
+        if (consent := inventory.may_break(host).get(fault)) and consent.until >= due.date()
+    ]
+    with repeating_options(inventory=schedule.inventory):
+        ending = tuple(find_ending_consents(inventory, valid, schedule, RUNS_AHEAD))
+    notes = (*guards.notes, *logins.notes)
+    return DrillPrecheckResult(obstacles=tuple(obstacles), notes=notes, later_obstacles=ending)
+
+
+def _describe_variable(reference: str) -> RunRefusalReason:
+    name = reference.removeprefix("env:")
+    file = f"~/.config/blackstart/{name.lower()}"
+    text = (
+        f"a timer cannot read {reference}; write file:{file} in the inventory instead, and run: "
+        f"printenv {name} | install -D -m 600 /dev/stdin {file}"
+    )
+    return RunRefusalReason(key=reference, text=text)
+
+
+def _complete_refusals(
+    schedule: DrillSchedule, guards: DrillPrecheckResult, variables: list[str]
+) -> Iterator[RunRefusalReason]:
+    """Yield the refusals with commands that work in this directory, except about ``variables``."""
+    for refusal in guards.obstacles:
+        text = refusal.text
+        if refusal.missing_option:
+            text += f": {schedule.replacement_command(refusal.missing_option)}"
+        if Path(schedule.directory) != Path.cwd():
+            text = with_absolute_paths(text, Path(schedule.directory))
+        if not text.startswith(tuple(variables)):
+            yield RunRefusalReason(key=refusal.key, text=text)
+
+
+def _run_as_timer(schedule: DrillSchedule, command: list[str]) -> subprocess.CompletedProcess[str]:
+    """Run a command without a terminal, an ssh agent or the secrets in this shell's variables."""
+    try:
+        return subprocess.run(
+            command,
+            cwd=schedule.directory,
+            env=child_environment(second_half_environment()),
+            stdin=subprocess.DEVNULL,
+            start_new_session=True,
+            capture_output=True,
+            errors="replace",
+            timeout=TIMEOUT_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise Unproven(f"the check did not finish within {TIMEOUT_S:.0f} s") from None
+
+
+def _test_logins(
+    schedule: DrillSchedule, inventory: Inventory, targets: list[str]
+) -> DrillPrecheckResult:
+    hypervisors = [inventory.guests[name].node for name in targets if name in inventory.guests]
+    command = module_command(LOGIN_TEST, schedule.inventory, *targets, *hypervisors)
+    result = _run_as_timer(schedule, command)
+    if result.returncode:
+        raise Unproven(
+            f"the login test failed: {describe_failure(result.returncode, result.stderr)}"
+        )
+    return DrillPrecheckResult.model_validate_json(result.stdout.splitlines()[-1])
+
+
+def _run_guards(schedule: DrillSchedule, due: datetime) -> DrillPrecheckResult:
     with tempfile.TemporaryDirectory() as scratch:
         file = Path(scratch, "outlook.json")
         # --unattended would send a notification; --outlook implies it for the guards.
         command = [word for word in schedule.own_command(sys.executable) if word != "--unattended"]
-        try:
-            result = subprocess.run(
-                [*command, "--plan", f"--outlook={file}", f"--outlook-at={due.timestamp()}"],
-                cwd=schedule.directory,
-                env=child_environment(),
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                errors="replace",
-                timeout=TIMEOUT_S,
-                check=False,
-            )
-        except subprocess.TimeoutExpired:
-            raise Unproven(f"the guards did not finish within {TIMEOUT_S:.0f} s") from None
-        except OSError as error:
-            return _cannot_start(str(error))
+        options = "--plan", f"--outlook={file}", f"--outlook-at={due.timestamp()}"
+        result = _run_as_timer(schedule, [*command, *options])
         if file.exists():
             return DrillPrecheckResult.model_validate_json(file.read_bytes())
     by_hand = blackstart_command(f"schedule run {schedule.name}")

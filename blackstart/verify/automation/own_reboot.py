@@ -78,7 +78,7 @@ def publish_run(
     if run.is_published:
         earlier = frozenset(journals(drills)) - run_journals
         recipients = inventory if run.is_unattended else _without_heartbeat(inventory)
-        notify_about_drills(recipients, drills, earlier, None)
+        notify_about_drills(recipients, drills, earlier, None, schedule=run.schedule)
         publisher = DrillRun(inventory, SiteKind.REAL, drills, run.reports)
         publisher.include(journal.parent for journal in run_journals)
         publisher.publish(with_allure=with_allure)

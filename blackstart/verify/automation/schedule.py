@@ -12,7 +12,7 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator
-from datetime import date
+from datetime import UTC, date, datetime, time
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -105,6 +105,30 @@ class DrillSchedule(BaseModel):
         """Return ``drill_command`` for an installed schedule, whose refusals can then name it."""
         return [*self.drill_command(python, unattended=unattended), f"--of-schedule={self.name}"]
 
+    def replacement_command(self, option: str) -> str:
+        """Return the shell command that adds this schedule again, with an option for its drill."""
+        options = [self.name, "--inventory", self.inventory, "--on", self.calendar]
+        options += [f"--jitter={self.jitter_s}s"] * bool(self.jitter_s)
+        options += [f"--except={pause}" for pause in self.pauses]
+        options += ["--rehearse"] * (self.command == "rehearse")
+        add = f"schedule add {shlex.join([*options, '--', option, *self.words])}"
+        steps = [f"cd {shlex.quote(self.directory)}"] * (Path(self.directory) != Path.cwd())
+        if systemd.is_installed(unit_name(self.name)):
+            steps.append(blackstart_command(f"schedule remove {self.name}"))
+        return " && ".join([*steps, blackstart_command(add)])
+
+
+def next_drill_time(schedule: DrillSchedule, after: datetime | None = None) -> datetime | None:
+    """Return the next time of a schedule outside its pauses, or ``None`` if there is none."""
+    try:
+        due = systemd.next_elapse(schedule.calendar, after or datetime.now(UTC))
+        while pause := schedule.pause_on(due.astimezone().date()):
+            end = datetime.combine(pause.last, time(23, 59, 59)).astimezone()
+            due = systemd.next_elapse(schedule.calendar, end)
+    except (UsageError, ValueError, OverflowError):
+        return None
+    return due
+
 
 def format_service(schedule: DrillSchedule, python: str, state: str = "") -> str:
     """Return the text of the service file.
@@ -168,10 +192,15 @@ def cron_command(directory: str, command: list[str]) -> str:
     return f"cd {shlex.quote(directory)} && {shlex.join(command)}".replace("%", "\\%")
 
 
-def reject_environment_secrets(inventory: Inventory) -> None:
-    """Raise ``UsageError`` if the inventory has ``env:`` secrets, which a timer cannot resolve."""
+def find_environment_secrets(inventory: Inventory) -> list[str]:
+    """Return the inventory's ``env:`` references, which a timer cannot resolve."""
     texts = _strings_in(inventory.model_dump(mode="json"))
-    if references := dict.fromkeys(it for it in texts if re.fullmatch(r"env:\w+", it)):
+    return [*dict.fromkeys(text for text in texts if re.fullmatch(r"env:\w+", text))]
+
+
+def reject_environment_secrets(inventory: Inventory) -> None:
+    """Raise ``UsageError`` if the inventory has ``env:`` secrets."""
+    if references := find_environment_secrets(inventory):
         raise UsageError(
             f"a systemd timer cannot read your shell's variables: {', '.join(references)}; put "
             "each secret in a file that only you can read, and write file:/path in the inventory"

@@ -67,9 +67,11 @@ class PassedAttendedRunsGuard:
         if request.plan.reboot_command_hash is not None:
             values += " with the present `reboot_command`"
         if terms.schedule:
+            times = "once more" if passed == NEEDED - 1 else f"{NEEDED - passed} more times"
+            command = blackstart_command(f"schedule run {terms.schedule}")
             return (
                 f"{terms.scenario} has {passed} of {NEEDED} attended passes{values}; "
-                f"run it while you watch: {blackstart_command(f'schedule run {terms.schedule}')}"
+                f"run it {times} while you watch: {command}"
             )
         missing = "" if terms.has_record() else f" (no record in {terms.drills.parent})"
         return (

@@ -9,12 +9,14 @@ from pathlib import Path
 import click
 
 from blackstart.errors import Unproven, UsageError
-from blackstart.model.results.schedule_outlook import RunRefusalReason
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.outlook import next_drill_time, read_outlook
+from blackstart.verify.automation.message import with_absolute_paths
+from blackstart.verify.automation.outlook import read_outlook
 from blackstart.verify.automation.schedule import (
     DrillSchedule,
     list_timer_files,
+    next_drill_time,
     read_schedule,
     unit_name,
 )
@@ -32,16 +34,20 @@ def track_schedules(
         try:
             if (due := next_drill_time(schedule)) is None:
                 continue
-            obstacles = _stopped_timer(schedule) or read_outlook(schedule, due).obstacles
+            outlook = _stopped_timer(schedule) or read_outlook(schedule, due)
         except Unproven as error:
             click.echo(f"could not check the schedule {schedule.name}: {error}", err=True)
             keys += [key for key in reported if key.startswith(prefix)]
             continue
-        texts = {prefix + obstacle.key: obstacle.text for obstacle in obstacles}
-        keys += texts
-        if new := dict.fromkeys(text for key, text in texts.items() if key not in reported):
-            lines.append(f"The drill {schedule.name} on {format_time(due)} would be refused")
-            lines += [f"  {text}" for text in new]
+        for heading, obstacles in (
+            (f"on {format_time(due)} would be refused", outlook.obstacles),
+            ("needs a longer consent", outlook.later_obstacles),
+        ):
+            texts = {prefix + obstacle.key: obstacle.text for obstacle in obstacles}
+            keys += texts
+            if new := dict.fromkeys(text for key, text in texts.items() if key not in reported):
+                lines.append(f"The drill {schedule.name} {heading}")
+                lines += [f"  {with_absolute_paths(text)}" for text in new]
     return tuple(keys), lines
 
 
@@ -53,10 +59,11 @@ def _schedules_of(inventory_file: Path) -> Iterator[DrillSchedule]:
                 yield schedule
 
 
-def _stopped_timer(schedule: DrillSchedule) -> tuple[RunRefusalReason, ...]:
+def _stopped_timer(schedule: DrillSchedule) -> DrillPrecheckResult | None:
     timer = f"{unit_name(schedule.name)}.timer"
     with suppress(Unproven):  # a watch that cron starts cannot reach the user's systemd
         if systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active":
             start = " ".join([*systemd.systemctl_prefix(), "start", timer])
-            return (RunRefusalReason(key="timer", text=f"its timer is stopped: {start}"),)
-    return ()
+            obstacle = RunRefusalReason(key="timer", text=f"its timer is stopped: {start}")
+            return DrillPrecheckResult(obstacles=(obstacle,))
+    return None
