@@ -19,19 +19,22 @@ from blackstart.cli.site import enter_site_directories
 from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.strength import ALLOW_SELF
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult
 from blackstart.model.values.durations import parse_duration
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.signals import run_forwarding_signals
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.outlook import next_drill_time, read_outlook
+from blackstart.verify.automation.outlook import read_outlook
 from blackstart.verify.automation.schedule import (
     MAX_DELAY_S,
     PREFIX,
     DrillSchedule,
     SchedulePause,
     cron_command,
+    find_environment_secrets,
     install_schedule,
     list_timer_files,
+    next_drill_time,
     read_schedule,
     reject_environment_secrets,
     unit_name,
@@ -47,6 +50,7 @@ from blackstart.verify.automation.schedule_result import (
 )
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
+NO_OBSTACLE = "has no known obstacle"
 
 
 @click.group()
@@ -106,7 +110,6 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
         )
     check_settings(drill_args)
     inventory = load(Path(inventory_file))
-    reject_environment_secrets(inventory)
     try:
         new = DrillSchedule(
             name=name,
@@ -126,30 +129,48 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     except ValueError as error:
         raise UsageError(f"invalid schedule: {error}") from error
     if not systemd.is_running():
+        reject_environment_secrets(inventory)
         line = cron_command(new.directory, new.drill_command(sys.executable))
         raise UsageError(f"this machine does not run systemd; use this in cron or CI: {line}")
     first_run = systemd.next_elapse(calendar, datetime.now(UTC))
     first_run = next_drill_time(new) or first_run
+    if find_environment_secrets(inventory):
+        click.echo(f"{name} is not added; its first run {_describe_outlook(new)}")
+        reject_environment_secrets(inventory)
     install_schedule(new)
     save_outcome(new, NOT_YET)
     click.echo(f"{name}: the next run is on {first_run:%a %Y-%m-%d %H:%M} UTC")
-    if warning := systemd.logout_warning():
-        click.echo(warning)
-    click.echo(f"to run the drill now, attended: {blackstart_command(f'schedule run {name}')}")
     click.echo(f"the next run {_describe_outlook(new)}")
 
 
-def _describe_outlook(stored: DrillSchedule) -> str:
-    """Say whether the next run would be refused, with a line for each further reason or note."""
+def _describe_outlook(stored: DrillSchedule, *, with_notes: bool = True) -> str:
+    """Say whether the next run would be refused, with a line for each obstacle and each note."""
+    from blackstart.verify.automation.notify import find_destination_errors
+
+    if (due := next_drill_time(stored)) is None:
+        return "will start no drill"
     try:
-        if (due := next_drill_time(stored)) is None:
-            return "will start no drill"
         outlook = read_outlook(stored, due)
+        summary = "WOULD BE REFUSED:" if outlook.obstacles else NO_OBSTACLE
     except Unproven as error:
-        return f"was not checked, because {error}"
-    reasons = "\n  and ".join(dict.fromkeys(item.text for item in outlook.obstacles))
-    summary = f"WOULD BE REFUSED: {reasons}" if reasons else "has no known obstacle"
-    return "\n  note: ".join((summary, *outlook.notes))
+        outlook, summary = DrillPrecheckResult(), f"was not checked, because {error}"
+    refusals = dict.fromkeys(obstacle.text for obstacle in outlook.obstacles)
+    warnings = [obstacle.text for obstacle in outlook.later_obstacles]
+    warnings += filter(None, [systemd.logout_warning()])
+    notes = [*outlook.notes]
+    with suppress(UsageError):  # an invalid inventory is among the obstacles
+        inventory = load(Path(stored.inventory))
+        warnings += (f"cannot notify: {error}" for error in find_destination_errors(inventory))
+        if inventory.notify is None or not inventory.notify.to:
+            test = blackstart_command("watch test", inventory=stored.inventory)
+            notes.append(f"no result is sent; add `notify:` (docs/how-to/watch.md), then: {test}")
+    if warnings and summary == NO_OBSTACLE:
+        summary = "would be allowed, but:"
+    lines = [*refusals, *(f"warning: {text}" for text in warnings)]
+    lines += [f"note: {text}" for text in notes] * with_notes
+    if len(refusals) == 1:
+        summary += f" {lines.pop(0)}"
+    return "\n  ".join([summary, *lines])
 
 
 @schedule.command(name="list")
@@ -193,8 +214,6 @@ def list_schedules() -> None:
             service.name, "ActiveState", "Result", "ExecMainStatus", "ExecMainStartTimestamp"
         )
         click.echo(f"  {_describe_last_run(timer.get('LastTriggerUSec'), properties, recorded)}")
-    if timers and (warning := systemd.logout_warning()):
-        click.echo(warning)
     sys.exit(1 if inactive else 0)
 
 
@@ -280,6 +299,7 @@ def run(name: str, timed: bool) -> None:
             click.echo(f"{name}: the drill has already run for this time, and is not repeated")
             return
         save_outcome(stored, describe_exit_code(Unproven.exit_code))
+    started_in = Path.cwd()
     os.chdir(stored.directory)
     drills = notify.drills_directory(stored.words)
     before = notify.list_journal_files(drills)
@@ -289,6 +309,9 @@ def run(name: str, timed: bool) -> None:
     if timed and notify.list_journal_files(drills) == before:
         reason = f"the run ended with exit code {code} before any drill started"
         _record_missed_run(stored, now, reason)
+    if not timed and code == 0:
+        with chdir(started_in):
+            click.echo(f"the timer's next run {_describe_outlook(stored, with_notes=False)}")
     sys.exit(code)
 
 

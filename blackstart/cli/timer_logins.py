@@ -1,18 +1,22 @@
 """The program that tests ssh and sudo for a schedule, in the environment of its timer.
 
-    python -m blackstart.cli.timer_logins INVENTORY [TARGET]...
+    python -m blackstart.cli.timer_logins INVENTORY AGENT [TARGET]...
 
 It prints a ``DrillPrecheckResult``. The ``TARGET`` hosts are those that the drills change.
+``AGENT`` is the socket of the user's ssh agent, or empty.
 """
 
 from __future__ import annotations
 
+import os
 import shlex
 import sys
 from collections.abc import Collection
 from contextlib import closing
 from functools import partial
 from pathlib import Path
+
+from paramiko import PasswordRequiredException
 
 from blackstart.connect.access import SUDO_S, local_sudo, ssh_target
 from blackstart.drivers.local import LocalCommandRunner
@@ -28,7 +32,7 @@ from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRe
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, ssh_command
 from blackstart.observe.collect.local_machine import local_nodes
-from blackstart.runtime.invocation import blackstart_command
+from blackstart.runtime.invocation import repeating_options, sudo_password_command
 from blackstart.runtime.redaction import mask_record
 from blackstart.ui.terminal import echo
 
@@ -38,31 +42,36 @@ _SUDO_PROBLEMS = {
 }
 
 
-def check_logins(file: Path, targets: Collection[str]) -> DrillPrecheckResult:
-    """Test each login. sudo is an obstacle only on ``targets``, and else gets a note."""
-    inventory = load(file)
-    here = local_nodes(inventory)
-    tests = {
-        host: partial(_test_login, inventory, host, is_local=host in here)
-        for host in hosts_with_login(inventory)
-    }
-    results = gather(tests, workers=AT_ONCE, timeout_s=2 * SUDO_S * host_batch_count(inventory))
+def check_logins(inventory: Inventory, agent: str, targets: Collection[str]) -> DrillPrecheckResult:
+    """Test each login. sudo is an obstacle only on ``targets``, and gets a note elsewhere."""
+    results = _test_logins(inventory, hosts_with_login(inventory))
+    if agent:  # a refused key must not hide a problem with sudo
+        os.environ["SSH_AUTH_SOCK"] = agent
+        refused = [host for host, result in results if isinstance(result, str)]
+        results += _test_logins(inventory, refused)
     obstacles, notes = [], []
-    for host, result in results.items():
+    for host, result in results:
         if isinstance(result, str):
             obstacles.append(RunRefusalReason(key=f"{host} login", text=result))
         elif isinstance(result, DriverError):  # the host may be back in time
             notes.append(f"a login could not be tested: {result}")
         elif problem := _SUDO_PROBLEMS.get(result):
-            command = blackstart_command(
-                f"inventory sudo-password {shlex.quote(host)}", inventory=file
-            )
+            command = sudo_password_command(host)
             if host in targets:
                 text = f"sudo on {host} {problem}; store it: {command}"
                 obstacles.append(RunRefusalReason(key=f"{host} sudo", text=text))
             else:
                 notes.append(f"sudo on {host} {problem}; to read that host as root: {command}")
     return DrillPrecheckResult(obstacles=tuple(obstacles), notes=tuple(notes))
+
+
+def _test_logins(
+    inventory: Inventory, hosts: Collection[str]
+) -> list[tuple[str, RootAccessMode | str | DriverError]]:
+    here = local_nodes(inventory)
+    tests = {host: partial(_test_login, inventory, host, is_local=host in here) for host in hosts}
+    timeout_s = 2 * SUDO_S * host_batch_count(inventory)
+    return [*gather(tests, workers=AT_ONCE, timeout_s=timeout_s).items()]
 
 
 def _test_login(inventory: Inventory, host: str, *, is_local: bool) -> RootAccessMode | str:
@@ -79,31 +88,32 @@ def _test_login(inventory: Inventory, host: str, *, is_local: bool) -> RootAcces
         with closing(SshRunner({host: target})) as runner:
             runner.run(host, "true", timeout_s=SUDO_S)
             return runner.privilege(host, timeout_s=SUDO_S)
-    except KeyRefused as error:
-        if access.jump:  # any hop may have refused its key
-            return (
-                f"{error}; a timer has no ssh agent, so each hop needs a key without a passphrase"
-            )
-        return f"{host} accepts no key that a timer can use; {_key_remedy(access, address)}"
     except (LoginRefused, UsageError) as error:
+        if isinstance(error, KeyRefused) or isinstance(error.__cause__, PasswordRequiredException):
+            return f"a timer has no ssh agent, and {_explain_key(host, access, address)}"
         return str(error)
 
 
-def _key_remedy(access: SshAccess, address: str) -> str:
-    """Say how to make a login work without an ssh agent."""
+def _explain_key(host: str, access: SshAccess, address: str) -> str:
+    """Say why a login fails without an ssh agent, and how to fix that."""
     references = [*filter(None, (access.key, *access.more_keys))] or reversed(DEFAULT_KEYS)
     keys = [Path(reference.removeprefix("file:")).expanduser() for reference in references]
-    if locked := find_locked_keys(keys):
-        command = shlex.join(["ssh-keygen", "-p", "-N", "", "-f", str(locked[0])])
-        return f"give `key:` in `ssh:` a key without a passphrase, or remove this one's: {command}"
-    if keys[0].suffix == ".pub":
-        return "`key:` in `ssh:` selects a key in your agent; give it a key file instead"
     key = shlex.quote(str(keys[0]))
+    if locked := find_locked_keys(keys):
+        key = shlex.quote(str(locked[0]))
+        return (
+            f"{key} has a passphrase; set `key:` in `ssh:` to a key without one, or remove it: "
+            f"ssh-keygen -p -N '' -f {key}"
+        )
+    if access.jump or keys[0].suffix == ".pub":
+        return f"cannot log in to {host}; set each `key:` of its login to a private key's file"
     login = access.model_copy(update={"key": None, "more_keys": ()})
     install = ssh_command(login, address, "ssh-copy-id", "-i", str(keys[0]))
     create = "" if keys[0].exists() else f"[ -f {key} ] || ssh-keygen -t ed25519 -N '' -f {key}; "
-    return f"it has no ssh agent, so install a key file: {create}{install}"
+    return f"{host} accepts none of your key files; install one: {create}{install}"
 
 
 if __name__ == "__main__":
-    echo(mask_record(check_logins(Path(sys.argv[1]), sys.argv[2:]).model_dump_json()))
+    with repeating_options(inventory=sys.argv[1]):
+        outlook = check_logins(load(Path(sys.argv[1])), sys.argv[2], sys.argv[3:])
+    echo(mask_record(outlook.model_dump_json()))

@@ -221,6 +221,11 @@ class FaultPlan:
         return self.parameters.get(REBOOT_COMMAND)
 
     @property
+    def required_consents(self) -> list[tuple[str, str]]:
+        """Return the host and the fault of each consent that this plan needs."""
+        return [(host, self.fault) for host in self.consent_required_from or (self.target,)]
+
+    @property
     def restored_guests(self) -> tuple[str, ...]:
         """The guests whose backups a rehearsal restores."""
         return tuple(self.parameters.get(RESTORED_GUESTS, ()))

@@ -158,14 +158,14 @@ def _causes_and_fixes(
     return dict.fromkeys((*summary.refused, *reasons), "")
 
 
-def with_absolute_paths(text: str, directory: Path = Path()) -> str:
-    """Make the commands in a text independent of the directory for which they were printed."""
+def with_absolute_paths(text: str) -> str:
+    """Make the commands in a text independent of the directory in which the drill ran."""
+    return _OPTION_PATH.sub(_with_absolute_path, text)
 
-    def absolute(option: re.Match[str]) -> str:
-        path = directory / option[2].strip("'")
-        return f"{option[1]} {shlex.quote(str(path.absolute()))}" if path.exists() else option[0]
 
-    return _OPTION_PATH.sub(absolute, text)
+def _with_absolute_path(option: re.Match[str]) -> str:
+    path = Path(option[2].strip("'"))
+    return f"{option[1]} {shlex.quote(str(path.absolute()))}" if path.exists() else option[0]
 
 
 def shorten(text: str, max_length: int | None) -> str:

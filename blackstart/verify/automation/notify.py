@@ -116,9 +116,10 @@ def _describe_ending_consents(
 ) -> list[str]:
     """Warn of each consent of these drills that ends soon, or before one of the next two runs."""
     consents: list[tuple[str, str]] = []
-    for entry in (entry for drill in recorded for entry in drill.journal.of(PLANNED)):
-        with suppress(ValueError):
-            consents += PLAN.validate_python(entry.data["plan"]).required_consents
+    for drill in recorded:
+        for entry in drill.journal.of(PLANNED):
+            with suppress(ValueError):
+                consents += PLAN.validate_python(entry.data["plan"]).required_consents
     try:
         schedule = read_schedule(systemd.unit_files(unit_name(name))[0]) if name else None
         ending = [*find_ending_consents(inventory, consents, schedule, 2)]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
 
@@ -21,7 +21,6 @@ from blackstart.runtime.invocation import blackstart_command, module_command, re
 from blackstart.runtime.redaction import mask
 from blackstart.runtime.signals import child_environment
 from blackstart.verify.automation.consent_expiry import find_ending_consents
-from blackstart.verify.automation.message import with_absolute_paths
 from blackstart.verify.automation.schedule import DrillSchedule, find_environment_secrets
 
 TIMEOUT_S = paced(600.0)
@@ -47,7 +46,12 @@ def read_outlook(schedule: DrillSchedule, due: datetime) -> DrillPrecheckResult:
         return _cannot_start(str(error))
     variables = find_environment_secrets(inventory)
     obstacles = [*map(_describe_variable, variables), *logins.obstacles]
-    obstacles += _complete_refusals(schedule, guards, variables)
+    for refusal in guards.obstacles:
+        if option := refusal.missing_option:
+            text = f"{refusal.text}: {schedule.replacement_command(option)}"
+            obstacles.append(RunRefusalReason(key=refusal.key, text=text))
+        elif not refusal.text.startswith(tuple(variables)):  # those are listed already
+            obstacles.append(refusal)
     valid = [
         (host, fault)
         for host, fault in guards.consents
@@ -67,20 +71,6 @@ def _describe_variable(reference: str) -> RunRefusalReason:
         f"printenv {name} | install -D -m 600 /dev/stdin {file}"
     )
     return RunRefusalReason(key=reference, text=text)
-
-
-def _complete_refusals(
-    schedule: DrillSchedule, guards: DrillPrecheckResult, variables: list[str]
-) -> Iterator[RunRefusalReason]:
-    """Yield the refusals with commands that work in this directory, except about ``variables``."""
-    for refusal in guards.obstacles:
-        text = refusal.text
-        if refusal.missing_option:
-            text += f": {schedule.replacement_command(refusal.missing_option)}"
-        if Path(schedule.directory) != Path.cwd():
-            text = with_absolute_paths(text, Path(schedule.directory))
-        if not text.startswith(tuple(variables)):
-            yield RunRefusalReason(key=refusal.key, text=text)
 
 
 def _run_as_timer(schedule: DrillSchedule, command: list[str]) -> subprocess.CompletedProcess[str]:
@@ -105,7 +95,8 @@ def _test_logins(
     schedule: DrillSchedule, inventory: Inventory, targets: list[str]
 ) -> DrillPrecheckResult:
     hypervisors = [inventory.guests[name].node for name in targets if name in inventory.guests]
-    command = module_command(LOGIN_TEST, schedule.inventory, *targets, *hypervisors)
+    agent = os.environ.get("SSH_AUTH_SOCK", "")
+    command = module_command(LOGIN_TEST, schedule.inventory, agent, *targets, *hypervisors)
     result = _run_as_timer(schedule, command)
     if result.returncode:
         raise Unproven(

@@ -11,7 +11,6 @@ import click
 from blackstart.errors import Unproven, UsageError
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.message import with_absolute_paths
 from blackstart.verify.automation.outlook import read_outlook
 from blackstart.verify.automation.schedule import (
     DrillSchedule,
@@ -47,7 +46,7 @@ def track_schedules(
             keys += texts
             if new := dict.fromkeys(text for key, text in texts.items() if key not in reported):
                 lines.append(f"The drill {schedule.name} {heading}")
-                lines += [f"  {with_absolute_paths(text)}" for text in new]
+                lines += [f"  {text}" for text in new]
     return tuple(keys), lines
 
 
