@@ -47,7 +47,8 @@ def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> Non
     added = "add soon --inventory site.yaml --on '*:*:0/20' -- -k node_reboot"
     code, said = blackstart(host, added)
     assert code == 0, said
-    assert said.splitlines()[1].endswith("blackstart schedule run soon")
+    assert "WOULD BE REFUSED" in said
+    assert "inventory allow box reboot --until" in said
     wait_for_service(host, "activating", "active", "failed")
     timer = "/etc/systemd/system/blackstart-soon.timer"  # no second run is to follow the first
     shell(host, f"sed -i '/^OnCalendar/s/=.*/=yearly/' {timer}; systemctl daemon-reload")
@@ -94,7 +95,8 @@ def test_schedule_list_does_not_show_a_failed_or_new_schedule_as_passed_after_a_
     host.power_cut()
     host.boot()
     shell(host, "systemctl start blackstart-failed.timer blackstart-new.timer")
-    _, failed, _, new = blackstart(host, "list")[1].splitlines()
+    lines = blackstart(host, "list")[1].splitlines()
+    failed, new = (line for line in lines if line.startswith(("  last ", "  has not run")))
     assert (failed.rpartition(": ")[2], new) == ("unproven", "  has not run yet")
     for name in ("failed", "new"):
         assert blackstart(host, f"remove {name}")[0] == 0

@@ -3,6 +3,7 @@
 import json
 import os
 import pwd
+import shlex
 import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -22,11 +23,12 @@ from blackstart.model.faults.undo import StartGuestStep
 from blackstart.plugin.drill_options import is_ci_job
 from blackstart.runtime.shipped import resolve_test_argument
 from blackstart.verify.automation import systemd
-from blackstart.verify.automation.outlook import next_drill_time, read_outlook
-from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause
+from blackstart.verify.automation.outlook import read_outlook
+from blackstart.verify.automation.schedule import DrillSchedule, SchedulePause, next_drill_time
 from tests import preloaded
 from tests.support.drills.fault_families import copies
 from tests.support.guards.allow import run_printed_commands
+from tests.support.servers.sshd import free_port
 
 NOW = datetime.now(UTC)
 SCENARIO = """\
@@ -40,6 +42,17 @@ def side_effect():
 def test_own(drill):
     raise SystemExit
 """
+ON_THE_BOX = """\
+from ipaddress import ip_address
+from blackstart.observe.collect import local_machine
+
+local_machine._local_ipv4_addresses = lambda _: [ip_address("127.0.0.9")]
+"""
+
+
+def closed_port(**settings):
+    """Return the ssh settings of a host that refuses connections."""
+    return {"port": free_port(), "known_hosts": f"file:{Path.cwd()}/known_hosts", **settings}
 
 
 @pytest.fixture(autouse=True)
@@ -47,16 +60,18 @@ def _site(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "executable", preloaded.executable())
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "state"))
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after + timedelta(days=1))
     consent = {"until": f"{NOW + timedelta(days=7):%F}"}
     may_break = {"reboot": consent, "cpu-load": consent | {"max_duration": "10m"}}
     may_break["memory"] = consent | {"max_share": "90%"}
     inventory = {
         "site": "lab",
         "domain": "lab.test",
-        "ssh": {"user": "root", "known_hosts": f"file:{tmp_path}/known_hosts"},
+        "ssh": closed_port(),
         "nodes": {"box": {"address": "127.0.0.9", "role": "host", "may_break": may_break}},
     }
     Path("lab.yaml").write_text(json.dumps(inventory))
+    Path("known_hosts").touch()
 
 
 def schedule(*words, **fields):
@@ -103,8 +118,54 @@ def test_missing_passes_and_a_consent_that_expires_first_are_named_with_their_re
     record_drills("test_node_reboot[box]", "reboot", 2)
     consent, practised = obstacles("-k", "test_node_reboot[box]", due=NOW + timedelta(days=8))
     assert f"allow box reboot --until {NOW + timedelta(days=8 + 365):%F} --inventory " in consent
-    assert "2 of 3 attended passes" in practised
+    assert "2 of 3 attended passes; run it once more" in practised
     assert practised.endswith("blackstart schedule run weekly")
+
+
+@pytest.mark.extended
+def test_consent_that_ends_after_the_next_run_is_a_later_obstacle():
+    record_drills("test_node_reboot[box]", "reboot", 3)
+    weekly = schedule("-k", "test_node_reboot[box]")
+    outlook = read_outlook(weekly, NOW)
+    (ending,) = outlook.later_obstacles
+    assert outlook.obstacles == ()
+    assert ending.text.endswith(f"--inventory {weekly.inventory}")
+    assert read_outlook(weekly, NOW + timedelta(days=8)).later_obstacles == ()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("reference", ["env:BOX_PASSWORD", "file:/missing"])
+def test_secret_that_a_timer_cannot_read_hides_no_other_obstacle(monkeypatch, reference):
+    monkeypatch.delenv("BLACKSTART_SUDO")
+    monkeypatch.setenv("BOX_PASSWORD", "only-in-this-shell")
+    ssh = closed_port(user="ann", sudo_password=reference)
+    add_node("box", address="127.0.0.9", role="host", ssh=ssh)
+    secret, consent, practised = dict.fromkeys(obstacles("-k", "test_node_reboot[box]"))
+    assert reference in secret
+    assert "inventory allow box reboot" in consent
+    assert "run it 3 more times" in practised
+
+
+@pytest.mark.extended
+def test_scenarios_are_loaded_without_the_agent_and_the_typed_passwords(monkeypatch):
+    monkeypatch.setenv("SSH_AUTH_SOCK", "/missing")
+    monkeypatch.setenv("BLACKSTART_SUDO_SESSION", "{}")
+    Path("test_mine.py").write_text("import os\nopen('names', 'w').write(' '.join(os.environ))")
+    obstacles("test_mine.py")
+    names = {"HOME", "SSH_AUTH_SOCK", "BLACKSTART_SUDO_SESSION"}
+    assert names.intersection(Path("names").read_text().split()) == {"HOME"}
+
+
+@pytest.mark.extended
+def test_drill_of_this_machine_is_named_with_the_command_that_allows_it():
+    Path("mine").mkdir()
+    Path("mine/conftest.py").write_text(ON_THE_BOX)
+    selection = ["mine", resolve_test_argument("scenarios"), "-k", "test_node_reboot[box]"]
+    own_path, practised = obstacles(*selection)
+    assert "0 of 3 attended passes from inside" in practised
+    arguments = shlex.split(own_path.partition(" -- ")[2])
+    assert arguments == ["--allow-self", *selection]
+    assert obstacles(*arguments) == [practised]
 
 
 @pytest.mark.extended
@@ -138,7 +199,7 @@ def add_node(name, **fields):
 
 @pytest.mark.extended
 def test_refusal_that_follows_from_the_inventory_comes_before_the_missing_passes():
-    ssh = {"user": "root", "jump": [{"address": "127.0.0.9"}]}
+    ssh = closed_port(jump=[closed_port(address="127.0.0.9")])
     add_node("inner", address="127.0.0.10", role="host", ssh=ssh)
     own_path, practised = obstacles("-k", "test_node_reboot[box]")
     assert own_path.startswith("own-path: box goes down, and is the jump host")
@@ -156,7 +217,7 @@ def test_latest_refusal_is_quoted_if_its_guard_cannot_be_checked_ahead():
     journal.close()
     outlook = read_outlook(schedule("-k", scenario), NOW)
     assert outlook.obstacles == ()
-    (note,) = outlook.notes
+    note, _ = outlook.notes
     assert note.endswith("again: storage: md0 is degraded")
 
 
@@ -197,9 +258,9 @@ def test_no_other_test_loop_runs_a_scenario():
 def test_drill_that_is_selected_by_its_file_name_is_named():
     Path("test_mine.py").write_text(SCENARIO + SCENARIO.replace("test_own", "test_mine"))
     outlook = read_outlook(schedule("test_mine.py", "-k", "test_mine"), NOW)
-    assert outlook.notes == (
+    assert outlook.notes[0] == (
         "-k selects test_own only because it matches the file name test_mine.py; "
-        "to leave that out: -k 'test_mine and not test_own'",
+        "to leave that out: -k 'test_mine and not test_own'"
     )
     assert len(outlook.obstacles) == 2, "both stay selected"
 

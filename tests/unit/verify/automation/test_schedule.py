@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 from datetime import UTC, date, datetime, timedelta
@@ -15,6 +16,7 @@ from click.testing import CliRunner
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
 from blackstart.errors import Refusal, UsageError
+from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.reports.history.record import missed_runs
 from blackstart.verify.automation import schedule_result, systemd
 from blackstart.verify.automation.schedule import (
@@ -155,10 +157,71 @@ def test_invalid_schedule_is_rejected_before_anything_is_written(
     assert said in str(done.exception)
 
 
-def test_schedule_rejects_secrets_from_environment_variables(tmp_path: Path) -> None:
-    words = ["schedule", "add", "weekly", "--on", "Sat"]
-    done = CliRunner().invoke(blackstart, [*words, "--inventory", "inventory/example-homelab.yaml"])
-    assert "cannot read your shell's variables: env:PVE_TOKEN" in str(done.exception)
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    """Replace systemd and the guards, and return a function that adds a schedule."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(systemd, "is_running", lambda: True)
+    monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
+    monkeypatch.setattr(systemd, "systemctl", lambda *_, **__: SimpleNamespace(returncode=0))
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after + timedelta(days=1))
+    monkeypatch.setattr(systemd, "logout_warning", lambda: "")
+    monkeypatch.setattr(cli_schedule, "read_outlook", lambda *_: DrillPrecheckResult())
+
+    def add(more=""):
+        Path("home.yaml").write_text(
+            f"site: home\ndomain: lan\nnodes: {{a: {{address: 192.0.2.1}}}}\n{more}"
+        )
+        arguments = ["schedule", "add", "weekly", "--on", "Sat", "--inventory", "home.yaml"]
+        return CliRunner().invoke(blackstart, arguments)
+
+    return add
+
+
+def test_environment_secret_installs_nothing_but_everything_is_listed(home, monkeypatch):
+    refusals = [RunRefusalReason(key=text, text=text) for text in ("first", "second")]
+    outlook = DrillPrecheckResult(obstacles=refusals)
+    monkeypatch.setattr(cli_schedule, "read_outlook", lambda *_: outlook)
+    monkeypatch.setattr(systemd, "logout_warning", lambda: "no lingering")
+    result = home("mqtt: env:BROKER")
+    assert "cannot read your shell's variables: env:BROKER" in str(result.exception)
+    assert "WOULD BE REFUSED:\n  first\n  second\n  warning: no lingering\n  note:" in result.stdout
+    assert not systemd.is_installed("blackstart-weekly")
+
+
+@pytest.mark.extended
+@pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
+@pytest.mark.parametrize(
+    ("url", "ending"),
+    [("json://127.0.0.1/", "has no known obstacle"), ("no-service", "ntfys://HOST/TOPIC")],
+)
+def test_unusable_notification_url_is_listed(home, tmp_path, url, ending):
+    (tmp_path / "url").write_text(url)
+    (tmp_path / "url").chmod(0o600)
+    result = home(f"notify: {{to: ['file:{tmp_path}/url']}}")
+    assert (result.exit_code, result.stdout.endswith(f"{ending}\n")) == (0, True), result.stdout
+
+
+@pytest.mark.parametrize(
+    ("code", "output"), [(0, "the timer's next run has no known obstacle\n"), (1, "")]
+)
+def test_attended_pass_is_followed_by_the_outlook(home, monkeypatch, code, output):
+    assert "watch test --inventory" in home().stdout
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", lambda _: code)
+    result = CliRunner().invoke(blackstart, ["schedule", "run", "weekly"])
+    assert (result.exit_code, result.stdout) == (code, output)
+
+
+def test_replacement_command_adds_the_same_schedule_with_the_option(home, tmp_path, monkeypatch):
+    old = odd(tmp_path).model_copy(update={"refuses_blockers": True})
+    Path(old.inventory).write_text("site: home\ndomain: lan\nnodes: {a: {address: 192.0.2.1}}")
+    service = tmp_path / "blackstart-weekly.service"
+    service.write_text(format_service(old, "python"))
+    change, *commands = map(shlex.split, old.replacement_command("--allow-self").split(" && "))
+    monkeypatch.chdir(change[1])
+    for command in commands:
+        assert CliRunner().invoke(blackstart, command[1:]).exit_code == 0
+    assert read_schedule(service) == old.model_copy(update={"words": ("--allow-self", *old.words)})
 
 
 def test_scheduled_run_that_ends_before_any_drill_is_recorded_as_missed(

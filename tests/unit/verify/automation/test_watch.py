@@ -397,9 +397,10 @@ def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(s
     monkeypatch.setattr(systemd, "read_properties", lambda *_: timer)
     monkeypatch.setattr(schedules, "next_drill_time", lambda _: datetime.now(UTC))
 
-    def night(*texts, error=None):
+    def night(*texts, error=None, later=()):
         outlook = DrillPrecheckResult(
-            obstacles=[RunRefusalReason(key="consent", text=text) for text in texts]
+            obstacles=[RunRefusalReason(key="consent", text=text) for text in texts],
+            later_obstacles=[RunRefusalReason(key="ends", text=text) for text in later],
         )
         monkeypatch.setattr(
             schedules, "read_outlook", Mock(return_value=outlook, side_effect=error)
@@ -416,6 +417,8 @@ def test_obstacle_to_a_scheduled_drill_is_sent_once_and_again_after_it_returns(s
     assert not night(error=Unproven("a drill is running"))
     assert not night("the same, a day older")
     assert not night()
+    assert "The drill monthly needs a longer consent" in str(night(later=["renew it"]))
+    assert not night(later=["renew it, a day later"])
     assert night("extend `until:`")
     timer["ActiveState"] = "inactive"
     assert "start blackstart-monthly.timer" in str(night())
