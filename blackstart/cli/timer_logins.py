@@ -102,8 +102,8 @@ def _explain_key(host: str, access: SshAccess, address: str) -> str:
     if locked := find_locked_keys(keys):
         key = shlex.quote(str(locked[0]))
         return (
-            f"{key} has a passphrase; set `key:` in `ssh:` to a key without one, or remove it: "
-            f"ssh-keygen -p -N '' -f {key}"
+            f"{key} has a passphrase; set `key:` in `ssh:` to a key without one, or remove the "
+            f"passphrase: ssh-keygen -p -N '' -f {key}"
         )
     if access.jump or keys[0].suffix == ".pub":
         return f"cannot log in to {host}; set each `key:` of its login to a private key's file"

@@ -60,14 +60,22 @@ def test_warning_names_the_first_refused_run(monkeypatch, run_days, last_day, re
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("name", "last_day", "warns"),
-    [("often", 79, True), ("often", 80, False), ("gone", 29, True), ("", 29, True), ("", 79, False)],
+    [
+        ("often", 79, True),
+        ("often", 80, False),
+        ("gone", 29, True),
+        ("", 29, True),
+        ("", 79, False),
+    ],
 )
 def test_message_of_an_unattended_run_has_the_renewal(tmp_path, monkeypatch, name, last_day, warns):
     run_on(monkeypatch, range(40, 999, 40))
     (tmp_path / "blackstart-often.service").write_text(format_service(SCHEDULE, "python"))
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     sent = []
-    monkeypatch.setattr(notify, "send_with_heartbeat", lambda _, message: sent.append(message) or ())
+    monkeypatch.setattr(
+        notify, "send_with_heartbeat", lambda _, message: sent.append(message) or ()
+    )
     arguments = [f"--drills={tmp_path}/drills", "--unattended", f"--of-schedule={name}"]
     with notify.notifying_about_drills(site(last_day), arguments):
         make(tmp_path / "drills", Story(), 1)
