@@ -42,6 +42,8 @@ CONNECT_S = paced(10.0)
 KEEPALIVE_S = 5
 PEER_SILENCE_S = paced_seconds(12)
 LOG = "blackstart.ssh"
+_CURVE25519, _CURVE25519_LIBSSH = "curve25519-sha256", "curve25519-sha256@libssh.org"
+"""Two names of one key exchange. paramiko has only the second, and a server may allow either."""
 IDLE_S = 1.0
 """The interval in seconds at which an idle connection checks whether a keepalive is due.
 
@@ -180,7 +182,7 @@ def close_connection(connection: Connection) -> None:
 
 
 def _create_transport(sock: socket.socket, **settings: Any) -> Transport:
-    """Create a transport that prefers AES-GCM.
+    """Create a transport that prefers AES-GCM, and knows both names of the Curve25519 key exchange.
 
     With any other cipher, paramiko compares the MAC of each packet byte by byte in Python, and a
     host's output comes in hundreds of small packets.
@@ -188,6 +190,11 @@ def _create_transport(sock: socket.socket, **settings: Any) -> Transport:
     transport = Transport(sock, **settings)
     options = transport.get_security_options()
     options.ciphers = sorted(options.ciphers, key=lambda name: "-gcm" not in name)
+    # paramiko has no public way to add a key exchange.
+    methods = getattr(transport, "_kex_info", {})
+    if _CURVE25519_LIBSSH in methods and _CURVE25519 not in methods:
+        vars(transport)["_kex_info"] = {**methods, _CURVE25519: methods[_CURVE25519_LIBSSH]}
+        options.kex = (*options.kex, _CURVE25519)
     return transport
 
 

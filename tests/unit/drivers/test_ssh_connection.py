@@ -7,7 +7,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from unittest import TestCase
 
@@ -21,7 +21,7 @@ from blackstart.drivers.ssh.connection import ConnectTimeout, SshTarget, to_driv
 from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.errors import DriverError, TimedOut, Unreachable
-from tests.support.servers.sshd import Sshd, free_port, make_key
+from tests.support.servers.sshd import Sshd, free_port, make_key, running
 
 pytestmark = [pytest.mark.integration, pytest.mark.smoke]
 
@@ -297,3 +297,12 @@ def test_an_idle_connection_hardly_wakes(sshd: Sshd) -> None:
         assert woken() - before < 8, "paramiko's own would wake 15 times"
     finally:
         connection.client.close()
+
+
+@pytest.mark.parametrize("name", ["curve25519-sha256", "curve25519-sha256@libssh.org"])
+def test_server_with_one_name_of_curve25519_works_also_as_a_jump_host(tmp_path, name):
+    with running(tmp_path, f"KexAlgorithms {name}") as server:
+        targets = {"direct": server.target(), "behind": server.target(jump=server.target())}
+        with closing(SshRunner(targets)) as runner:
+            outputs = [runner.run(host, "echo up", timeout_s=30).stdout for host in targets]
+        assert (outputs, server.logins()) == (["up\n", "up\n"], 3)
