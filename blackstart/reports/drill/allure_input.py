@@ -39,16 +39,15 @@ def stage_results(
 
     A drill keeps the result that pytest wrote, if that still exists. Other tests are copied.
     """
-    staged.mkdir()
-    if results.is_dir():
-        shutil.copytree(results, staged, dirs_exist_ok=True)
+    _copy_results(results, staged)
     drills = {drill.directory.name: drill for drill in contents.all_drills}
     latest = {own.result.drill: own for site in contents.sites for own in site.latest}
     # A test with several drills is one result.
     latest = {
         name: newest for name, newest in latest.items() if newest.result.decided_in not in latest
     }
-    for name in (latest.keys() & drills.keys()) - set(map(drill_of, contents.results)):
+    # Not ``contents.results``: a run that has started since then has deleted those files.
+    for name in (latest.keys() & drills.keys()) - set(map(drill_of, results_in(staged))):
         if drills[name].details is not None:
             _generate_result(drills[name].directory, staged)
     readable = {directory.name for directory in contents.stored}
@@ -70,6 +69,18 @@ def stage_results(
         if result.get("status") == Status.SKIPPED and history_id(result) in by_id:
             file.unlink(missing_ok=True)
     return by_id
+
+
+def _copy_results(results: Path, staged: Path) -> None:
+    """Copy pytest's results, or none of them if a new run deletes them meanwhile."""
+    staged.mkdir()
+    try:
+        for file in results.glob("*"):
+            if not file.is_dir():
+                shutil.copy(file, staged)
+    except FileNotFoundError:
+        for file in staged.iterdir():
+            file.unlink()
 
 
 def _distinguish_titles(

@@ -19,7 +19,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill import allure_program, drill_pages
 from blackstart.reports.drill.allure import render
 from blackstart.reports.drill.allure_input import stage_results
-from blackstart.reports.drill.allure_results import results_in, write_result
+from blackstart.reports.drill.allure_results import drill_of, results_in, write_result
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.findings import store
@@ -246,6 +246,36 @@ def test_refusal_after_a_pass_is_not_green_in_allure_and_asks_for_no_verify(tmp_
     assert "refused" in result["statusDetails"]["message"]
     assert "the latest run was refused" in headline_of(page)
     assert "Check the hosts" not in page
+
+
+@pytest.mark.parametrize("moment", ["before", "during"])
+def test_finished_drill_is_staged_when_the_next_run_clears_the_results(
+    tmp_path, monkeypatch, moment
+):
+    drill = make(DRILLS, stories.PASSED)
+    write_result(drill, RESULTS)
+    contents = load_report_contents(RESULTS, DRILLS)
+    copyfile = shutil.copyfile
+
+    def clear_results():  # as --clean-alluredir does
+        shutil.rmtree(RESULTS)
+        RESULTS.mkdir()
+
+    def copy_and_clear(source, target, **options):
+        monkeypatch.setattr(shutil, "copyfile", copyfile)
+        copyfile(source, target, **options)
+        clear_results()
+
+    if moment == "before":
+        clear_results()
+    else:
+        monkeypatch.setattr(shutil, "copyfile", copy_and_clear)
+
+    stage_results(contents, RESULTS, tmp_path / "staged")
+
+    (result,) = results_in(tmp_path / "staged")
+    assert (drill_of(result), result["status"]) == (drill.name, "passed")
+    assert all((tmp_path / "staged" / own["source"]).exists() for own in result["attachments"])
 
 
 @pytest.mark.integration
