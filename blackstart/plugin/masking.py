@@ -13,6 +13,7 @@ from xml.etree import ElementTree
 
 import pytest
 
+from blackstart.plugin.outcome import FailureText
 from blackstart.plugin.pytest_private import convert_before_shortening, log_file_handler
 from blackstart.runtime.redaction import REDACTED, mask, mask_element, without_secrets
 from blackstart.runtime.shipped import shipped_module_name
@@ -127,22 +128,11 @@ def _mask_report(report: pytest.TestReport | pytest.CollectReport) -> None:
             crash.message = mask(crash.message)
         text = report.longreprtext
         if (masked := mask(text)) != text:
-            report.longrepr = _MaskedFailure(masked, crash)  # type: ignore[assignment]
+            report.longrepr = FailureText(masked, crash)  # type: ignore[assignment]
     if isinstance(report, pytest.TestReport):
         if reason := getattr(report, "wasxfail", ""):
             report.wasxfail = mask(reason)
         report.user_properties = [_mask_property(*pair) for pair in report.user_properties]
-
-
-class _MaskedFailure:
-    """A masked traceback. Unlike a string, it keeps the message that pytest's summaries show."""
-
-    def __init__(self, text: str, crash: object) -> None:
-        self._text = text
-        self.reprcrash = crash
-
-    def __str__(self) -> str:
-        return self._text
 
 
 class _MaskingFormatter(logging.Formatter):

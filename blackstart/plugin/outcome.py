@@ -28,6 +28,17 @@ _WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
 
+class FailureText:
+    """An edited traceback. Unlike a string, it keeps the message that pytest's summaries show."""
+
+    def __init__(self, text: str, crash: object) -> None:
+        self._text = text
+        self.reprcrash = crash
+
+    def __str__(self) -> str:
+        return self._text
+
+
 @dataclass(eq=False)
 class ExitCodePlugin:
     """A pytest plugin that counts failed, unproven and misused tests, and sets the exit code."""
@@ -60,10 +71,13 @@ class ExitCodePlugin:
             report.longrepr = (*report.longrepr[:2], printable(report.longrepr[2]))
         if report.failed:
             shown = mask(str(error)) if ours else report.longreprtext
+            crash = None if ours else getattr(report.longrepr, "reprcrash", None)
             if on_site and printable(message := f"{error}") != message:
-                shown = printable(COLOUR.sub("", shown))  # pytest may have highlighted it
+                shown = _plain_text(shown)
+                if crash is not None:
+                    crash.message = _plain_text(crash.message)
             if shown != report.longreprtext:  # show the reason, not the traceback
-                report.longrepr = shown
+                report.longrepr = FailureText(shown, crash) if crash else shown  # type: ignore[assignment]
             exit_code = error.exit_code if isinstance(error, BlackstartError) else 1
             setattr(report, EXIT_CODE, exit_code)
             setattr(report, REASONS, _unshown_reasons(report, error))
@@ -115,6 +129,11 @@ class ExitCodePlugin:
             session.exitstatus = Unproven.exit_code
         elif exitstatus == pytest.ExitCode.USAGE_ERROR:
             session.exitstatus = 2
+
+
+def _plain_text(text: str) -> str:
+    """Remove pytest's highlighting, and escape all other control characters."""
+    return printable(COLOUR.sub("", text))
 
 
 def _junit_properties(
