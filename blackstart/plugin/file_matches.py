@@ -1,4 +1,4 @@
-"""Name the drills that ``-k`` selects only through the name of their file."""
+"""Name the drills that ``-k`` selects although their names do not match."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 import pytest
 
 from blackstart.plugin.pytest_private import matches_keywords
+from blackstart.plugin.service_drills import unread_host_of
 from blackstart.plugin.targets import lacks_target
 
 
@@ -18,13 +19,20 @@ def describe_file_matches(config: pytest.Config, items: Iterable[pytest.Item]) -
         marker = item.get_closest_marker("drill")
         if marker is None or item.get_closest_marker("skip"):
             continue
-        if not matches_keywords(expression, set(item.keywords) - {item.path.name}):
-            function = item.name.partition("[")[0]
-            name = function if lacks_target(item) else item.name
-            by_scenario.setdefault((function, item.path.name), []).append(name)
+        if matches_keywords(expression, set(item.keywords) - {item.path.name}):
+            continue
+        if matches_keywords(expression, set(item.keywords)):
+            reason = f"only because it matches the file name {item.path.name}"
+        elif unread_host_of(item):
+            reason = "because the host's services could not be read, and one of them may match"
+        else:  # another plugin has added a keyword
+            continue
+        function = item.name.partition("[")[0]
+        name = function if lacks_target(item) else item.name
+        by_scenario.setdefault((function, reason), []).append(name)
     grouped = f"({expression})" if " " in expression else expression
-    for (function, file), names in by_scenario.items():
+    for (function, reason), names in by_scenario.items():
         yield (
-            f"-k selects {', '.join(names)} only because it matches the file name {file}; "
+            f"-k selects {', '.join(names)} {reason}; "
             f"to leave that out: -k '{grouped} and not {function}'"
         )

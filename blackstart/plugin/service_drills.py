@@ -211,9 +211,8 @@ class ServiceDrillsPlugin:
 
     def pytest_itemcollected(self, item: pytest.Item) -> None:
         """Keep ``-k`` from hiding that the services of a host could not be read."""
-        parameter = _parameter_of(item)
-        if isinstance(parameter, UnresolvedServiceParameter) and parameter.is_whole_host:
-            item.extra_keyword_matches |= keywords_for_unread_host(item, parameter.host)
+        if host := unread_host_of(item):
+            item.extra_keyword_matches |= keywords_for_unread_host(item, host)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> Generator[None]:
@@ -303,6 +302,13 @@ class ServiceDrillsPlugin:
             hosts = (services for host, services in read.items() if host in self._selected_hosts)
             if line := describe_untried(hosts, fault, tried):
                 display.print("not tried", line)
+
+
+def unread_host_of(item: pytest.Item) -> str:
+    """Return the host if a drill stands for all of its services, which could not be read."""
+    parameter = _parameter_of(item)
+    is_unread = isinstance(parameter, UnresolvedServiceParameter) and parameter.is_whole_host
+    return getattr(parameter, "host", "") if is_unread else ""
 
 
 def _parameter_of(item: pytest.Item) -> object:

@@ -82,6 +82,14 @@ def test_unreachable_host_is_unproven_even_if_a_keyword_names_a_service(
     result.stdout.fnmatch_lines(["*the services of a2 could not be read: no route to host*"])
 
 
+def test_drill_of_an_unreadable_host_is_not_blamed_on_its_file_name(pytester, runner):
+    result = run(pytester, "--co", "-q", "-k", "postgres or test_other", a2={"units": "all"})
+    assert [line for line in result.outlines if line.startswith("-k ")] == [
+        "-k selects test_unit[a2] because the host's services could not be read, and one of them "
+        "may match; to leave that out: -k '(postgres or test_other) and not test_unit'"
+    ]
+
+
 @pytest.mark.extended
 def test_misspelt_name_is_refused_and_untried_services_are_listed(
     pytester: pytest.Pytester, runner: Runner
