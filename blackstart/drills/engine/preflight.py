@@ -47,6 +47,7 @@ from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength
 from blackstart.model.faults.deadman import DeadManTimer
+from blackstart.model.faults.table import kind_of
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.verdict import DRILL_FORMAT, Verdict
@@ -318,9 +319,12 @@ class DrillPreflight(DrillComponent):
         will_run = not options.plan_only and options.armed == self.site.inventory.site
         is_decided = options.refuse_blockers or "blockers" in options.waive
         if blockers and will_run and not is_decided and options.confirm is not None:
-            question = f"{self.drill.plan.target} may not come back. Run the drill anyway?"
+            plan = self.drill.plan
+            risk = "The problems above may prevent a full recovery"
+            if kind_of(plan.fault).reboots:
+                risk = f"{plan.target} may not come back"
             self._discard_offers()  # the answer may take long
-            if not options.confirm(question):
+            if not options.confirm(f"{risk}. Run the drill anyway?"):
                 raise Refusal(["blockers: the drill was not confirmed, so no fault was injected"])
 
     def _retry_if_silent(self, facts: SiteFacts) -> SiteFacts:

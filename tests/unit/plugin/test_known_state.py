@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from blackstart import load_cpu
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
@@ -17,6 +18,7 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
 from blackstart.verify.automation.schedule import DrillSchedule
+from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.plugin_runner import run
 from tests.support.sites.inventories import small_site
@@ -57,6 +59,24 @@ def test_declined_drill_is_refused(tmp_path):
     drill = Drill(harness.site, terms, harness.watcher)
     with pytest.raises(Refusal, match="not confirmed"), drill.fault(reboot("a1")):
         drill.recovers(guests_boot("a1"))
+
+
+@pytest.mark.parametrize(
+    ("fault", "risk"),
+    [
+        (reboot("a1"), "a1 may not come back"),
+        (load_cpu("a1"), "The problems above may prevent a full recovery"),
+    ],
+    ids=["reboot", "no reboot"],
+)
+def test_question_says_that_a_host_may_not_come_back_only_if_it_reboots(tmp_path, fault, risk):
+    questions = []
+    harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
+    terms = replace(harness.drill().options, blockers=lambda _: ["nginx"], confirm=questions.append)
+    drill = Drill(harness.site, terms, harness.watcher)
+    with pytest.raises(Refusal, match="not confirmed"), drill.fault(fault):
+        drill.recovers(guests_boot("a1"))
+    assert [question.partition(". ")[0] for question in questions] == [risk]
 
 
 @pytest.mark.parametrize(("typed", "confirmed"), [(b"y\n", True), (b"\n", False)])
