@@ -48,14 +48,17 @@ def address_book_as_json(book: IpAddressTable, judged: AddressCheckResults) -> M
 
 def print_address_book(console: Console, book: IpAddressTable, judged: AddressCheckResults) -> None:
     """Print the verdict, the address table and the findings."""
-    counted = f"{count(len(judged.findings), 'problem')}, {len(judged.gaps)} unproven"
+    warnings = sum(item.is_warning for item in judged.findings)
+    counted = f"{count(len(judged.findings) - warnings, 'problem')}, {len(judged.gaps)} unproven"
+    counted += f", {count(warnings, 'warning')}" if warnings else ""
     counted += f", {len(judged.waived)} accepted" if judged.waived else ""
     headline = Text(judged.verdict.upper(), style=_STYLES[judged.verdict])
     console.print(Text.assemble(headline, f"  addresses of {book.site}: {counted}"))
     console.print(table(book))
     console.print(LEGEND)
     for item in judged.findings:
-        print_text(console, f"{item.kind}: {item.text}")
+        label = f"warning ({item.kind})" if item.is_warning else item.kind
+        print_text(console, f"{label}: {item.text}")
         for line in fix_lines(item.fix) if item.fix else ():
             print_line(console, "", line)
     for waived in judged.waived:

@@ -24,12 +24,13 @@ FindingKind = Literal["disagrees", "moves", "in a range", "orphan", "one server"
 
 
 class AddressFinding(RecordWithFix):
-    """One problem with the address of a machine, or of the site."""
+    """One problem with the address of a machine, or of the site. A warning does not fail."""
 
     kind: FindingKind
     subject: str
     text: str
     fix: str = ""
+    is_warning: bool = Field(default=False, exclude=True)
 
     def __str__(self) -> str:
         return f"{self.text}; {self.fix}" if self.fix else self.text
@@ -70,8 +71,8 @@ class AddressCheckResults(Record):
 
     @property
     def verdict(self) -> Verdict:
-        """Fail if there is a finding, otherwise unproven if there is a gap, otherwise pass."""
-        if self.findings:
+        """Fail for a finding that is not a warning, otherwise unproven for a gap, else pass."""
+        if not all(finding.is_warning for finding in self.findings):
             return Verdict.FAIL
         return Verdict.UNPROVEN if self.gaps else Verdict.PASS
 
@@ -406,7 +407,9 @@ def _check_dhcp_redundancy(
             continue
         if leave is not None:
             text += f"; this was accepted only until {leave.until} ({leave.reason})"
-        yield AddressFinding(kind="one server", subject=book.site, text=text, fix=fix)
+        yield AddressFinding(
+            kind="one server", subject=book.site, text=text, fix=fix, is_warning=not item.away
+        )
     yield from _unreadable_topic_gaps(book, "served", "one server", "the DHCP servers")
 
 

@@ -99,6 +99,16 @@ def test_addresses_command_shows_accepted_problems_with_reason_and_expiry(
     assert (told["until"], told["reason"]) == ("1970-01-01", "the second arrives in spring")
 
 
+def test_addresses_command_only_warns_of_a_single_dhcp_server(tmp_path, monkeypatch):
+    alone = agreeing(dhcp={"far": dhcp(failover_partners=seen(()))})
+    code, output = typed(tmp_path, monkeypatch, alone, "--json", "book.json")
+    assert code == 0
+    assert line(output, "PASS").endswith("0 problems, 0 unproven, 1 warning")
+    assert "far is the only DHCP server" in line(output, "warning (one server): ")
+    book = json.loads((tmp_path / "book.json").read_text())
+    assert (book["verdict"], [own["kind"] for own in book["findings"]]) == ("pass", ["one server"])
+
+
 def test_addresses_command_exits_1_when_a_guest_would_change_its_ip_at_a_dhcpd_restart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
