@@ -8,6 +8,7 @@ import re
 import runpy
 import subprocess
 from datetime import UTC, datetime
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -25,6 +26,8 @@ from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.overview import AllureLinks, page
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.reports.history.verifications import read_result
+from blackstart.verify.verification.results import new_finding_keys
 from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests import preloaded
 from tests.support.drills.fault_families import copies, shared_site
@@ -45,6 +48,7 @@ RELEASED_TESTS = {
     "c12a0586": 819,
     "bbe1dbf7": 819,
     "be501edc": 868,
+    "a5fa293e": 883,
 }
 """The released commits, with the number of tests that each has for its example inventory."""
 OLD_NAMES_IN_SCENARIO = "ignore:.* is deprecated; use :DeprecationWarning:released_scenario"
@@ -120,6 +124,7 @@ def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(
         ("c12a0586", "3 open, 1 critical", "Sat 2027-01-02"),
         ("bbe1dbf7", "3 open, 1 critical", "Sat 2027-01-02"),
         ("be501edc", "4 open, 1 critical", "Sun 2027-01-03"),
+        ("a5fa293e", "2 open, 1 critical", "Tue 2027-01-05"),
     ],
 )
 def test_stored_blocker_states_and_drill_keep_their_meaning(
@@ -131,6 +136,7 @@ def test_stored_blocker_states_and_drill_keep_their_meaning(
         command = [*arguments, "--inventory", "site.yaml"]
         return CliRunner().invoke(blackstart, command, catch_exceptions=False).output
 
+    assert CliRunner().invoke(blackstart, ["inventory", "check", "site.yaml"]).exit_code == 0
     assert counts in run("findings", "list")
     assert f"NO-GO for home on {day}" in run("watch", "status")
     assert "photos.service" in run("explain", "1")
@@ -147,12 +153,22 @@ def test_stored_blocker_states_and_drill_keep_their_meaning(
     assert record.latest.state.unread == {}
 
 
-def test_state_before_an_upgrade_of_format_6_is_rewritten_whole(home: Path) -> None:
-    file = home / "be501edc/reports/verify/before-upgrade/home/home.json"
+@pytest.mark.parametrize("version", ["c12a0586", "bbe1dbf7", "be501edc", "a5fa293e"])
+def test_stored_result_of_verify_decides_what_is_new(home: Path, version: str) -> None:
+    last = read_result(home / version / "reports/verify/home.json")
+    blocker = last.findings[0]
+    other = blocker.model_copy(update={"target": "nas"})
+    assert (last.decision, blocker.check) == ("no-go", "what_runs_is_enabled")
+    assert new_finding_keys((*last.findings, other), last) == {other.key}
+
+
+@pytest.mark.parametrize(("version", "number"), [("be501edc", 6), ("a5fa293e", 7)])
+def test_state_before_an_upgrade_is_rewritten_whole(home: Path, version: str, number: int) -> None:
+    file = home / version / "reports/verify/before-upgrade/home/home.json"
     stored = load_state(file)
     save_state(file, stored)
     rewritten = load_state(file)
-    assert (stored.format, rewritten.format) == (6, 8)
+    assert (stored.format, rewritten.format) == (number, 8)
     assert rewritten.model_dump(exclude={"format"}) == stored.model_dump(exclude={"format"})
     assert rewritten.state.units.value.units["photos.service"].file == "disabled"
 
@@ -167,7 +183,7 @@ def test_a_released_evidence_pack_is_intact_and_signed(home: Path, version: str)
 def test_drill_of_format_3_keeps_its_summary_and_is_packed_in_the_present_format(
     home: Path,
 ) -> None:
-    (drill,) = (home / "a5fa293e/reports/drills").iterdir()
+    (drill,) = (home / "a5fa293e-router/reports/drills").iterdir()
     stored = DrillSummary.model_validate_json((drill / "summary.json").read_bytes())
 
     summary = write_files(drill)
@@ -181,7 +197,10 @@ def test_drill_of_format_3_keeps_its_summary_and_is_packed_in_the_present_format
 
 @pytest.mark.parametrize(
     "version",
-    [".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc", "a5fa293e"],
+    [
+        *(".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc"),
+        *("a5fa293e", "a5fa293e-router"),
+    ],
 )
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
     reports = home / version / "reports"
@@ -198,16 +217,45 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
 @pytest.fixture(params=RELEASED_TESTS)
 def version(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """A released version; its checks, scenarios and inventories are in an empty folder."""
+    extract(request.param, tmp_path, "checks", "scenarios", "inventory")
+    return request.param
+
+
+def extract(commit: str, folder: Path, *paths: str) -> None:
+    """Copy some paths of a commit into a folder, or skip the test without that commit."""
     # CI runs this as root in another user's clone, which git would refuse to read.
-    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), "archive", request.param]
-    command += ["checks", "scenarios", "inventory"]
+    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), "archive", commit, *paths]
     environment = {**os.environ, "LC_ALL": "C"}
     done = subprocess.run(command, env=environment, capture_output=True, timeout=60, check=False)
     if re.search(rb"not a (valid object name|tree object|git repository)", done.stderr, re.I):
-        pytest.skip(f"{request.param} is not in this clone's history")
+        pytest.skip(f"{commit} is not in this clone's history")
     assert done.returncode == 0, done.stderr
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=done.stdout, timeout=60, check=True)
-    return request.param
+    subprocess.run(["tar", "-x", "-C", folder], input=done.stdout, timeout=60, check=True)
+
+
+@pytest.mark.parametrize("file", ["surface.txt", "public_paths.txt"])
+def test_no_flag_key_or_public_name_of_the_last_release_was_unlisted(file, tmp_path):
+    """``test_surface.py`` and ``test_public_paths.py`` compare these lists with the code."""
+    path = f"tests/unit/project/{file}"
+    extract([*RELEASED_TESTS][-1], tmp_path, path)
+
+    def entries(root):
+        lines = (line.partition(":") for line in (root / path).read_text().splitlines())
+        groups = {group: names.split() for group, _, names in lines if not group.startswith("#")}
+        return {(group, name) for group, names in groups.items() for name in ("", *names)}
+
+    assert entries(tmp_path) <= entries(ROOT)
+
+
+def test_every_module_of_the_last_release_keeps_its_import_path(tmp_path):
+    extract([*RELEASED_TESTS][-1], tmp_path, "blackstart")
+    files = (file.relative_to(tmp_path) for file in tmp_path.rglob("*.py"))
+    modules = [
+        ".".join(file.with_suffix("").parts).removesuffix(".__init__")
+        for file in files
+        if not (ROOT / file).exists()
+    ]
+    assert [module for module in modules if find_spec(module) is None] == []
 
 
 def run_pytest(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:

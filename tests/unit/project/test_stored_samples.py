@@ -11,6 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
+from blackstart.reports.drill import allure_program
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.summary import DrillSummary
@@ -47,14 +48,16 @@ def test_drills_keep_their_verdicts_and_the_pack_its_signature(sample):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("sample", ["be501edc"], indirect=True)
-def test_drills_of_format_2_and_packs_of_format_4_are_read_whole(sample):
+@pytest.mark.parametrize(
+    ("sample", "count", "number"), [("be501edc", 4, 2), ("a5fa293e", 2, 3)], indirect=["sample"]
+)
+def test_drills_and_packs_of_later_formats_are_read_whole(sample, count, number):
     files = sorted(sample.glob("reports/drills/*/summary.json"))
-    assert len(files) == 4
+    assert len(files) == count
     for file in files:
         stored = json.loads(file.read_text())
         summary = DrillSummary.model_validate_json(file.read_bytes())
-        assert (summary.format, summary.reboot) == (2, None)
+        assert (summary.format, summary.reboot) == (number, None)
         assert json.loads(summary.model_dump_json(by_alias=True)) == stored
         assert read_directory(file.parent).unreadable == ()
         assert write_files(file.parent).verdict == stored["verdict"]
@@ -62,7 +65,22 @@ def test_drills_of_format_2_and_packs_of_format_4_are_read_whole(sample):
     assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
 
 
-@pytest.mark.parametrize("sample", ["bbe1dbf7"], indirect=True)
+@pytest.mark.extended
+@pytest.mark.parametrize("sample", ["a5fa293e"], indirect=True)
+def test_report_history_and_watch_show_the_failed_restart(sample, monkeypatch):
+    monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(()))
+    inventory = ("--inventory", "site.yaml")
+    assert run("report").exit_code == 0
+    run("history", "--json", "history.json", *inventory)
+    assert not json.loads(Path("history.json").read_text())["unreadable"]
+    for file in ("history.json", "reports/html/index.html"):
+        text = Path(file).read_text()
+        assert [drill.name in text for drill in sample.glob("reports/drills/*")] == [True, True]
+    assert "for home on Mon 2027-01-04" in run("watch", "status", *inventory).output
+    assert run("explain", "1", *inventory).exit_code == 0
+
+
+@pytest.mark.parametrize("sample", ["bbe1dbf7", "a5fa293e"], indirect=True)
 def test_findings_derived_from_sentences_keep_their_ids(sample):
     stored = store.read(sample / "reports/findings/home.json")
     rebuilt = store.with_new_runs(store.FindingStore(site="home"), sample / "reports/drills")
