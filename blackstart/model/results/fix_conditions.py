@@ -12,7 +12,9 @@ _NO_STANDBY = "if nothing here is a standby that waits for a floating address"
 _START_CONDITIONS = {
     "retry-start": "if it is safe to start it again and again",
     "start-after": "if its provider may be started at every boot",
-    "restart-policy": "if it is not a job, and Docker waits for its disks",
+    "restart-policy": (
+        "if the container should always run, and its disks are mounted before Docker starts"
+    ),
     "enable-service": "if it should run at every boot, and conflicts with no other unit",
     "control-service": _RUNS_NOW,
     "control-container": _RUNS_NOW,

@@ -7,6 +7,7 @@ from pkgutil import walk_packages
 import pytest
 
 from blackstart.model import repairs
+from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.repairs.display import append_fix, fix_fields, fix_lines
 from blackstart.model.repairs.fstab import FSTAB_TYPO
 from blackstart.model.repairs.kind import FixKind, Proof
@@ -50,6 +51,13 @@ def test_kind_that_has_done_harm_is_printed_only_as_advice(name):
     for fix in (kind.fix("true"), chain(FSTAB_TYPO.fix("false"), kind.fix("true"))):
         assert fix_lines(fix, "") == [f"inspect: {CONDITIONS[name]}: {fix}"]
         assert append_fix("lost", fix) == f"lost; inspect: {CONDITIONS[name]}: {fix}"
+
+
+def test_condition_of_a_restart_policy_names_its_subject():
+    assert fix_lines(set_restart_policy("web"), "") == [
+        "inspect: if the container should always run, and its disks are mounted before Docker "
+        "starts: docker update --restart unless-stopped web"
+    ]
 
 
 @pytest.mark.parametrize("name", ["make-executable", "nonlocal-bind", "free-bind"])
