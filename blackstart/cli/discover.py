@@ -19,7 +19,7 @@ from blackstart.cli.discover_hosts import (
     with_guest_resolvers,
 )
 from blackstart.cli.logins import default_ssh_access
-from blackstart.cli.site import adopt_as_default
+from blackstart.cli.site import adopt_as_default, adopt_host_results
 from blackstart.drivers.maas.api import MaasApiClient, parse_key
 from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.names import DnsQueryClient
@@ -227,6 +227,7 @@ def discover(
         return
     write_new(text, file)
     echo(f"wrote {file}; {adopt_as_default(file)}", err=True)
+    adopt_host_results(file)
     echo(f"next: {blackstart_command('doctor', inventory=file)}", err=True)
 
 

@@ -26,7 +26,7 @@ from blackstart.runtime.directories import (
     save_default_site,
     using_directories,
 )
-from blackstart.runtime.invocation import program_command
+from blackstart.runtime.invocation import program_command, repeating_options
 from blackstart.runtime.location import is_restarted
 from blackstart.runtime.shipped import resolve_shipped
 
@@ -186,3 +186,20 @@ def adopt_as_default(file: Path) -> str:
     except OSError as error:
         return f"it is not the default site: cannot write {SITE_SETTING} ({error.strerror})"
     return f"the inventory is now the default site in this directory (saved in {SITE_SETTING})"
+
+
+def adopt_host_results(file: Path) -> None:
+    """Start a new inventory's record from the results of ``verify HOST``, and say so."""
+    from blackstart.loader.inventory import load
+    from blackstart.ui.terminal import echo
+    from blackstart.verify.verification.host_results import import_host_results
+
+    try:
+        inventory = load(file)
+        directories, _ = find_site_directories(file, inventory.site)
+        with using_directories(directories), repeating_options(inventory=file):
+            lines = import_host_results(inventory)
+    except (UsageError, OSError) as error:
+        lines = [f"the earlier results of verify were not added to the record: {error}"]
+    for line in lines:
+        echo(line, err=True)

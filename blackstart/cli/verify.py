@@ -20,7 +20,13 @@ from blackstart.cli.options import (
     json_option,
     prompt_before_pytest,
 )
-from blackstart.cli.site import DefaultSitePolicy, adopt_as_default, is_given, require_site
+from blackstart.cli.site import (
+    DefaultSitePolicy,
+    adopt_as_default,
+    adopt_host_results,
+    is_given,
+    require_site,
+)
 from blackstart.cli.verify_hosts import read_named
 from blackstart.cli.verify_reboot import await_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
@@ -218,6 +224,8 @@ def verify(  # noqa: PLR0913 - an option each
         result.show(console(output), run.report, everything=everything)
     for text in filter(None, (*run.warnings, warning)):
         echo(text, err=True)
+    if named is not None and request.target.file:
+        adopt_host_results(Path(request.target.file))
     if alluredir is not None:
         _write_allure_results(alluredir, run.report, run.at, run.screenshots)
     sys.exit(run.report.decision.verdict.exit_code)

@@ -25,6 +25,15 @@ NEEDS_INVENTORY = re.compile(r"\b(power|addresses) --inventory (?:'[^']*'|[^\s`]
 """Matches the commands for that inventory that have no form with host names."""
 
 
+def ssh_endpoints(inventory: Inventory) -> dict[str, str]:
+    """Return the address and port of each node that has a login."""
+    return {
+        name: f"{node.address}:{login.port}"
+        for name, node in inventory.nodes.items()
+        if (login := inventory.ssh_of(name))
+    }
+
+
 @dataclass(frozen=True, slots=True)
 class AdHocInventory:
     """The hosts given to ``blackstart verify HOST...``, with the inventory generated for them.

@@ -83,7 +83,7 @@ from blackstart.verify.verification.maintenance import (
     with_planned_reboot,
 )
 from blackstart.verify.verification.moved_guests import with_former_guests
-from blackstart.verify.verification.named_hosts import AdHocInventory
+from blackstart.verify.verification.named_hosts import AdHocInventory, ssh_endpoints
 from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
 from blackstart.verify.verification.outage import find_outages, unresolved_name_findings
 from blackstart.verify.verification.preconditions import precondition_findings
@@ -236,6 +236,7 @@ def run_verify(request: VerifyRequest) -> VerifyRun:
         "clusters": [status.model_dump(mode="json") for status in result.clusters],
         **twins.document,
         **({"hosts": named.typed} if named else {"inventory": report.inventory}),
+        **({"endpoints": ssh_endpoints(named.inventory)} if named else {}),
     }
     if when:
         details |= {UPGRADE: upgrade.document, **({"due": read.due} if read.due else {})}
@@ -400,7 +401,7 @@ def _add_to_record(  # noqa: PLR0913
     hosts = read.observations.hosts
     evidence = VerifyEvidence(
         began,
-        [finding for finding in results if not _is_of_one_run(finding)],
+        [finding for finding in results if not is_of_one_run(finding)],
         _states(read),
         {boot.host: boot for boot in _boots_to_record(read.observations)},
         whole=not request.only_own,
@@ -417,7 +418,7 @@ def _add_to_record(  # noqa: PLR0913
         memories = with_planned_reboot(memories, act.node, began)
     elif act:
         memories = with_planned_cold_start(memories, request.planned_nodes, began)
-    return [*record.add(evidence, memories), *filter(_is_of_one_run, results)]
+    return [*record.add(evidence, memories), *filter(is_of_one_run, results)]
 
 
 def _boots_to_record(observations: HostObservations) -> Iterator[ObservedBoot]:
@@ -452,7 +453,7 @@ def _with_accept_command(finding: Finding, again: str) -> Finding:
     if (
         finding.check not in (CAME_BACK, MONITORS_AGREE)
         or not finding.path
-        or _is_of_one_run(finding)
+        or is_of_one_run(finding)
     ):
         return finding
     note = f"or accept only this: {again} --accept {shlex.quote(finding.path)}"
@@ -463,7 +464,8 @@ def _operation_options(before: str | None, after: str | None) -> list[str]:
     return ["--before", before] if before else ["--after", after] if after else []
 
 
-def _is_of_one_run(finding: Finding) -> bool:
+def is_of_one_run(finding: Finding) -> bool:
+    """Return whether no later run would close a finding, so that the record omits it."""
     return finding.origin in (
         FindingOrigin.UPGRADE,
         FindingOrigin.MODIFIED_TWIN,

@@ -13,9 +13,13 @@ from blackstart.cli.verify_hosts import read_named
 from blackstart.connect.wiring import connect
 from blackstart.drivers.ssh.refusals import LoginRefused
 from blackstart.errors import Unreachable
+from blackstart.loader.inventory import load
 from blackstart.model.results.cause import needs_root_cause
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalRoute
 from blackstart.model.values.observed import Observed
+from blackstart.reports.history.verifications import read_result
+from blackstart.runtime.directories import DRILLS
+from blackstart.verify.verification.status import read_site_status
 from tests.support.sites.discovered_hosts import ME, ONE, TWO, Site, plain, site
 from tests.support.vendors.pve_recorded_cluster import Typed, typed
 
@@ -168,3 +172,19 @@ def test_ssh_host_key_stored_under_the_host_name_but_not_the_ip_is_accepted(
             file.write_text(file.read_text().replace("[nas]", "[other]"))
         with connect(named.inventory) as later, pytest.raises(LoginRefused, match="ssh-keyscan"):
             later.runner.run(own, "true", timeout_s=30)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("command", ["discover", "verify"])
+def test_new_inventory_has_the_result_of_its_host(command, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with site(tmp_path, {ONE: plain("nas", ONE)}) as home:
+        host = f"{ME}@{ONE}:{home.ports[ONE]}"
+        if command == "discover":
+            verify(home, host)
+            home.all("-o", "home.yaml")
+        else:
+            verify(home, host, "--save", "home.yaml")
+    original = read_result(Path("reports/verify/hosts/nas.json"))
+    copied = read_site_status(load(Path("home.yaml")), DRILLS).last
+    assert {own.key for own in copied.findings} == {own.key for own in original.findings} != set()
