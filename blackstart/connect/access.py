@@ -24,6 +24,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import SshAccess, SshLogin
 from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.pace import paced
+from blackstart.runtime.invocation import sudo_password_command
 from blackstart.runtime.permissions import user_name
 from blackstart.runtime.redaction import register_secret
 from blackstart.secrets import resolve, resolve_path
@@ -198,6 +199,22 @@ def logins_with_privilege(privilege: RootAccessMode, logins: list[SudoLogin]) ->
     tests = {it.host: partial(it.privilege, timeout_s=SUDO_S) for it in logins}
     answers = gather(tests, workers=AT_ONCE, timeout_s=2 * SUDO_S)
     return [it for it in logins if answers[it.host] is privilege]
+
+
+def describe_missing_passwords(
+    inventory: Inventory, remote: SshRunner, local: LocalCommandRunner
+) -> dict[str, str]:
+    """Return the remedy for each host on which sudo has lacked a password. Contacts no host."""
+    sessions = {
+        host: local.sudo if host in local.here else remote.target(host).sudo
+        for host in hosts_with_login(inventory)
+    }
+    return {
+        host: f"sudo on {host} needs a valid password; set `sudo_password:` in `ssh:`, or run: "
+        f"{sudo_password_command(host)}"
+        for host, session in sessions.items()
+        if session is not None and session.lacks_password
+    }
 
 
 def _typed_passwords() -> dict[str, str]:

@@ -15,7 +15,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Literal
 
-from blackstart.connect.access import SUDO_S, local_runner, ssh_runner, tunnels_of
+from blackstart.connect.access import (
+    SUDO_S,
+    describe_missing_passwords,
+    local_runner,
+    ssh_runner,
+    tunnels_of,
+)
 from blackstart.connect.apis import build_api_tests
 from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.host_lease import running_drill_notice
@@ -238,6 +244,7 @@ def connect(  # noqa: PLR0913
             dhcp_refusals=DhcpRefusalListener,
             rejected_configs=partial(find_rejected_configs, site_runner),
             cluster_views=views,
+            missing_passwords=partial(describe_missing_passwords, inventory, over_ssh, local),
             census=census,
             slowness_notice=describe_slow_hosts(factors),
             background_runner=with_container_guests(inventory, background_runner),

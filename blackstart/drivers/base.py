@@ -618,6 +618,8 @@ class SiteDrivers:
     """Reads the members of clusters; ``None`` if simulated."""
     monitors: Any = None
     """A ``observe.monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
+    missing_passwords: Callable[[], Mapping[str, str]] = dict
+    """Returns the problem and its remedy for each host on which sudo has lacked a password."""
     census: UndeclaredSiteWorkloads | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None

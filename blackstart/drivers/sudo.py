@@ -86,6 +86,11 @@ class SudoSession:
         """Use another password from the next command on."""
         self.password, self._rejected, self._privilege = password, False, None
 
+    @property
+    def lacks_password(self) -> bool:
+        """Whether the last test found that sudo needs a password, and has no valid one."""
+        return self._privilege in (RootAccessMode.NEEDS_PASSWORD, RootAccessMode.WRONG_PASSWORD)
+
     def privilege(self, run: Run, timeout_s: float) -> RootAccessMode:
         """Return how the login becomes root. The first call tests it on the host."""
         if not self._lock.acquire(timeout=timeout_s):

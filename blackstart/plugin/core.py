@@ -11,7 +11,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
-from argparse import SUPPRESS
+from argparse import SUPPRESS, Namespace
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
@@ -270,9 +270,7 @@ def load_site(early_config: pytest.Config) -> None:
     if given.together:
         gc.set_threshold(YOUNG)
     if given.inventory is not None:
-        forced = given.color == "yes" or any(map(os.environ.get, ("FORCE_COLOR", "PY_COLORS")))
-        styled = forced or sys.stdout.isatty()
-        early_config.add_cleanup(filter_streams(PYTEST_SEQUENCES) if styled else filter_streams())
+        _filter_output(early_config)
     try:
         early_config.stash[WAIVED] = _parse_waivers(given.waive)
         early_config.stash[settings.SETTINGS] = settings.read_settings(given.fault_settings)
@@ -314,9 +312,33 @@ def load_site(early_config: pytest.Config) -> None:
                 location.enter(pytest_command(*words))
                 if inventory.rack is not None and not given.simulated:
                     early_config.stash[INVENTORY] = scale_for_slow_hosts(inventory, SLOWNESS)
+            _prompt_for_passwords(given, inventory)
     except BlackstartError as error:
         sys.stderr.write(printable(f"{error}\n"))
         sys.exit(error.exit_code)
+
+
+def _filter_output(config: pytest.Config) -> None:
+    """Escape control characters in all output, except pytest's own styles where it uses them."""
+    is_forced = any(map(os.environ.get, ("FORCE_COLOR", "PY_COLORS")))
+    is_styled = is_forced or config.known_args_namespace.color == "yes" or sys.stdout.isatty()
+    config.add_cleanup(filter_streams(PYTEST_SEQUENCES) if is_styled else filter_streams())
+
+
+def _prompt_for_passwords(options: Namespace, inventory: Inventory) -> None:
+    """Prompt for sudo passwords now, because pytest is about to replace standard input.
+
+    ``blackstart drill`` and a run on twins have already prompted.
+    """
+    is_real = inventory.rack is None and not (options.simulated or options.twin)
+    if is_real and (options.arm or options.plan) and not options.parent_reports and os.isatty(0):
+        from blackstart.connect.access import ssh_runner
+
+        try:
+            with ssh_runner(inventory):
+                pass
+        except KeyboardInterrupt:
+            raise Unproven("interrupted (Ctrl-C)") from None
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

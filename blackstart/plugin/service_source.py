@@ -138,6 +138,12 @@ class LiveServiceLister(ServiceLister):
             try:
                 with self._connect() as site:
                     known |= read_hosts(site.runner, unread)
+                    remedies = site.missing_passwords()
+                known |= {
+                    host: remedies[host]
+                    for host in unread
+                    if host in remedies and isinstance(known[host], str)
+                }
             except BlackstartError as error:  # each drill reports it; collection must not fail
                 known |= dict.fromkeys(unread, str(error))
         return {host: known[host] for host in wanted}

@@ -26,6 +26,7 @@ TAKEN_BY: Mapping[str, frozenset[str]] = {
         {
             *("addresses", "doctor", "drill", "explain", "findings", "graph", "halt", "history"),
             *("incidents", "look", "power", "recover", "rehearse", "resume", "verify", "watch"),
+            *("inventory allow", "inventory sudo-password"),
         }
     ),
     "drills": frozenset({"findings", "graph", "history", "power", "recover", "report", "verify"}),
@@ -92,12 +93,18 @@ def blackstart_command(arguments: str, **options: str | Path | None) -> str:
     given = {name: str(value) for name, value in options.items() if value is not None}
     wanted = {**DEFAULTS, **_given, **given}
     implied = {**DEFAULTS, "inventory": ""} if _has_default_site() else DEFAULTS
+    command = {" ".join(arguments.split()[:length]) for length in (1, 2)}
     named = (
         f"--{name} {shlex.quote(wanted[name])}"
         for name, default in implied.items()
-        if arguments.partition(" ")[0] in TAKEN_BY[name] and wanted[name] != default
+        if command & TAKEN_BY[name] and wanted[name] != default
     )
     return " ".join([program_command(), arguments, *named])
+
+
+def sudo_password_command(host: str) -> str:
+    """Return the command that stores a host's sudo password for runs without a terminal."""
+    return blackstart_command(f"inventory sudo-password {shlex.quote(host)}")
 
 
 def _has_default_site() -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import pty
 import select
@@ -135,10 +136,10 @@ def test_sudo_refusal_raises_instead_of_returning_an_exit_code(host, login):
     assert runner.run("nas", "id -u", timeout_s=60).stdout == "0\n"
 
 
-def on_a_terminal(words, directory, typed):
-    """Run blackstart on a terminal, type ``typed`` at each prompt, and return the screen."""
+def on_a_terminal(words, directory, typed, module="blackstart"):
+    """Run a module on a terminal, type ``typed`` at each prompt, and return the screen."""
     ours, theirs = pty.openpty()
-    command = ["setsid", "--ctty", "--wait", sys.executable, "-m", "blackstart", *words]
+    command = ["setsid", "--ctty", "--wait", sys.executable, "-m", module, *words]
     environment = os.environ | {"BLACKSTART_SUDO": "yes", "COLUMNS": "300"}
     streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
     screen, prompts = b"", 0
@@ -168,3 +169,60 @@ def test_the_password_is_prompted_for_once_and_stored_nowhere(host, tmp_path):
     doctor = ["doctor", "--inventory=home.yaml"]
     assert "as typed, who uses sudo with a password" in on_a_terminal(doctor, tmp_path, PASSWORD)
     assert "as typed, who uses sudo" not in on_a_terminal(doctor, tmp_path, "")
+
+
+SCENARIOS = """
+import pytest
+from blackstart import default_invariants, restart_service
+
+@pytest.mark.drill(fault="service-restart", budget="1m")
+def test_named(drill):
+    with drill.fault(restart_service("nas", "web")):
+        drill.recovers(*default_invariants(drill.inventory))
+
+@pytest.mark.drill(fault="service-restart", budget="1m")
+def test_each(target_unit_or_container): ...
+
+def test_login(site):
+    assert site.runner.run("nas", "id -u", timeout_s=60).stdout == "0\\n"
+"""
+
+
+@pytest.fixture
+def project(host, tmp_path):
+    """A pytest project whose host needs a password for sudo, which the inventory lacks."""
+    target = host[1]
+    login = {"user": "typed", "port": target.port, "key": f"file:{target.key}"}
+    consent = {"service-restart": {"until": "2099-12-31", "units": ["web"]}}
+    inventory = {
+        "site": "home",
+        "domain": "home.test",
+        "ssh": login | {"known_hosts": f"file:{target.known_hosts}"},
+        "nodes": {"nas": {"address": "127.0.0.1", "role": "host", "may_break": consent}},
+    }
+    (tmp_path / "home.yaml").write_text(json.dumps(inventory))
+    (tmp_path / "test_it.py").write_text(SCENARIOS)
+    (tmp_path / "pytest.ini").write_text("[pytest]\naddopts = --inventory home.yaml --no-report\n")
+    return tmp_path
+
+
+def test_plain_pytest_prompts_for_the_password(project):
+    screen = on_a_terminal(["--arm=home", "-k", "test_login"], project, PASSWORD, "pytest")
+    assert screen.count("[sudo] password for typed") == 1
+    assert ("1 passed" in screen, "horse" in screen) == (True, False), screen
+
+
+@pytest.mark.parametrize("scenario", ["test_named", "test_each"])
+def test_refusal_without_a_terminal_says_how_to_give_the_password(project, scenario):
+    result = subprocess.run(
+        [sys.executable, "-m", "pytest", "--plan", "-k", scenario],
+        cwd=project,
+        env=os.environ | {"BLACKSTART_SUDO": "yes"},
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=200,
+        check=False,
+    )
+    assert result.returncode == 3
+    assert "inventory sudo-password nas --inventory home.yaml" in result.stdout

@@ -220,8 +220,12 @@ class DrillPreflight(DrillComponent):
         except BaseException as error:
             self.log.rolling_back = True
             close_all(self.measurements)
-            reasons = getattr(error, "reasons", [str(error)])
+            may_need_root = isinstance(error, Refusal | DriverError)
+            remedies = site.missing_passwords().values() if may_need_root else ()
+            reasons = [*getattr(error, "reasons", [str(error)]), *remedies]
             self.log.write("drill.end", verdict=Verdict.UNPROVEN, refused=reasons)
+            if remedies:
+                raise Refusal(reasons) from error
             raise
 
     def _plan_and_run_guards(self) -> None:

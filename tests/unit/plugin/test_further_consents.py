@@ -46,7 +46,11 @@ RESTART = {"service-restart": VALID | {"units": ["nginx"]}}
 def test_drill_is_skipped_without_every_consent_unless_it_is_named(
     pytester, monkeypatch, consents, selection, expected
 ):
-    site = nullcontext(SimpleNamespace(runner=Runner({"a1": stock_host(), "a2": stock_host()})))
+    site = nullcontext(
+        SimpleNamespace(
+            missing_passwords=dict, runner=Runner({"a1": stock_host(), "a2": stock_host()})
+        )
+    )
     monkeypatch.setattr("blackstart.plugin.core.connect_site", lambda *_: site)
     monkeypatch.setattr(LiveServiceLister, "clients", lambda _: {})
     document = YAML().load(CASES / "inventory.yaml")

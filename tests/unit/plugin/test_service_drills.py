@@ -26,7 +26,7 @@ def test_other(): ...
 @pytest.fixture
 def runner(monkeypatch: pytest.MonkeyPatch) -> Runner:
     runner = Runner({"a1": stock_host()})
-    site = nullcontext(SimpleNamespace(runner=runner))
+    site = nullcontext(SimpleNamespace(runner=runner, missing_passwords=dict))
     monkeypatch.setattr("blackstart.plugin.core.connect_site", lambda *_: site)
     clients = {("a1", "postgresql@15-main.service"): ["pantry"]}
     monkeypatch.setattr(LiveServiceLister, "clients", lambda _: clients)
