@@ -76,6 +76,11 @@ FIRST_DRILL_ROWS = {
 }
 
 
+def describe_rounds(result: dict[str, Any]) -> str:
+    """Say how many runs a figure has."""
+    return "one run" if result["rounds"] == 1 else f"median of {result['rounds']}"
+
+
 def first_drill(result: dict[str, Any]) -> Iterator[str]:
     """Describe the duration of the quick demo, beside that of the full demo."""
     titles = {"baseline": "full demo", "current": "`--quick`"}
@@ -250,7 +255,7 @@ def releases(result: dict[str, Any]) -> Iterator[str]:
     """Describe the time of a drill on one host."""
     medians = result["medians"]
     yield f"Version {result['current']} is installed from a wheel, and its caches are filled"
-    yield f"(medians; rounds: {result['rounds']}). The drill is `{result['drill']}`, and the"
+    yield f"({describe_rounds(result)}). The drill is `{result['drill']}`, and the"
     yield f"inventory declares {result['services']} services. If it declares any, their probes"
     yield "add up to 3 s before the fault.\n"
     yield "| | time |"
@@ -266,7 +271,7 @@ def verify_host(result: dict[str, Any]) -> Iterator[str]:
     """Describe the controller's CPU time for ``verify HOST``."""
     current = result["current"]
     yield f"`verify HOST` takes {current['cpu_s']:.1f} s of CPU time on your computer, installed"
-    yield f"from a wheel and with filled caches (medians; rounds: {result['rounds']}). The host is"
+    yield f"from a wheel and with filled caches ({describe_rounds(result)}). The host is"
     yield "a Debian home server in a container, which the benchmark does not start."
     _, ratio, _ = result["figures"]["ratio"]
     earlier = result["earlier"]["revision"]
@@ -339,8 +344,7 @@ def twin(result: dict[str, Any]) -> Iterator[str]:
     rows = result["rows"]
     floor, near, large = rows["floor"], rows["near"], rows["large"]
     yield f"An sshd on loopback serves the demo disk; {result['emulator']}. The table shows the"
-    yield "median time until login works and systemd has started all units"
-    yield f"(rounds: {result['rounds']})."
+    yield f"time until login works and systemd has started all units ({describe_rounds(result)})."
     yield "The larger disk has the same file system, followed by empty space."
     yield "[Performance](../docs/reference/speed.md#booting-a-twin-twin) has the whole command.\n"
     yield "| | seconds | relative to the baseline | MiB read | blackstart's CPU time, s |"
@@ -376,7 +380,7 @@ def twin_command(result: dict[str, Any]) -> Iterator[str]:
     command, floor_s = result["command"], 2 * result["rows"]["floor"]["seconds"]
     seconds, holds_s = command["seconds"], command["holds_s"]
     yield f"`verify --twin` takes {seconds:.0f} s to say GO for the running demo host, including"
-    yield f"{holds_s} s of hold times ({result['emulator']}; medians; rounds: {result['rounds']})."
+    yield f"{holds_s} s of hold times ({result['emulator']}; {describe_rounds(result)})."
     yield "[Component benchmarks](../../benchmarks/README.md#booting-a-twin-twin) compare a twin's"
     yield "boot with that of a local file.\n"
     yield "| stage | seconds |"
@@ -411,7 +415,8 @@ def races(result: dict[str, Any]) -> Iterator[str]:
     if run := result.get("command"):
         yield f"\n{dated('On a healthy host', run)}, `verify --twin --races` took {run['boots']}"
         yield f"boots and {run['seconds']} s, of which the plain twin took {run['plain_boots']}"
-        yield f"boots and {run['plain_s']} s ({run['emulator']}; hold time: {run['hold_s']:g} s)."
+        yield f"boots and {run['plain_s']} s ({run['emulator']}; hold time: {run['hold_s']:g} s;"
+        yield "one run)."
         if run["has_cache"]:
             yield "The disk blocks were cached with `--twin-cache`."
     else:
@@ -715,9 +720,10 @@ def render(sections: Sections, stored: dict[str, dict[str, Any]]) -> Iterator[st
             machine = result["machine"]
             yield f"\n## {title}: `{name}`\n"
             yield from (line for line in section(result) if not isinstance(line, Remark))
-            commit = measured_commit(result)
+            commit, version = measured_commit(result), result.get("checkout_version")
             yield (
-                f"\nMeasured {result['day']}{f' at `{commit}`' if commit else ''} on "
+                f"\nMeasured {result['day']}{f' at `{commit}`' if commit else ''}"
+                f"{f' (v{version})' if version else ''} on "
                 f"{machine['processors']} x {machine['processor']}, "
                 f"load {machine['load']}, Python {machine['python']}."
             )

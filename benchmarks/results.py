@@ -15,6 +15,8 @@ from typing import Any
 
 import page
 
+from blackstart import __version__
+
 LOOP = "sum(i * i for i in range(10**6))"
 SECONDS = ", s"
 """Ends the name of a figure that follows the speed of the computer."""
@@ -64,7 +66,8 @@ def keep(name: str, result: Mapping[str, Any], figures: Mapping[str, Sequence[fl
     file = page.RESULTS / f"{name}.json"
     on = machine()
     day = datetime.now(UTC).date().isoformat()
-    kept = {"day": day, "machine": on, "checkout": revision(), **result}
+    kept = {"day": day, "checkout_version": __version__, "machine": on, "checkout": revision()}
+    kept |= result
     kept["figures"] = {what: spread(rounds) for what, rounds in figures.items()}
     if SHORT:
         stored = {name: json.loads(json.dumps(kept))}

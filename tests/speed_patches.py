@@ -1,8 +1,9 @@
 """The test suite's speed patches, and all of its uses of other projects' private names.
 
 ``BLACKSTART_SPEED_PATCHES=0`` switches them off; the tests must also pass that way. A patch belongs
-here only if it saves 5% of the fast suite, which has 19,000 tests and takes about 6 minutes on two
-cores, or 10 without the patches. Each saving is the cost of one call on an AMD EPYC virtual
+here only if it saves 5% of the fast suite, whose present size and time are in
+``benchmarks/README.md``. The savings below are for an earlier suite of 19,000 tests, which took 10
+minutes on two cores without the patches. Each is the cost of one call on an AMD EPYC virtual
 machine, times the number of calls:
 
 - The fork server of ``tests/preloaded.py`` saves at least 2 s of imports for each of more than 100
