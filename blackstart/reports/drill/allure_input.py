@@ -12,6 +12,7 @@ from typing import Any
 
 from allure_commons.model2 import Status
 
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_history import RECOVERY, history_id, metrics_of
 from blackstart.reports.drill.allure_results import (
@@ -25,6 +26,7 @@ from blackstart.reports.drill.contents import ReportContents, ReportedDrill
 from blackstart.reports.drill.directory import TIMELINE
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.latest import LatestDrillResult
+from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.titles import drill_title
 from blackstart.runtime.redaction import mask_record
 from blackstart.ui.web import format_minute
@@ -48,8 +50,8 @@ def stage_results(
     }
     # Not ``contents.results``: a run that has started since then has deleted those files.
     for name in (latest.keys() & drills.keys()) - set(map(drill_of, results_in(staged))):
-        if drills[name].details is not None:
-            _generate_result(drills[name].directory, staged)
+        if (details := drills[name].details) is not None:
+            _generate_result(drills[name].directory, details.summary.site, staged)
     readable = {directory.name for directory in contents.stored}
     by_id: dict[str, LatestDrillResult] = {}
     by_file = dict(zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True))
@@ -99,8 +101,10 @@ def _distinguish_titles(
             result["name"] += f" {bracket}{parameters}"
 
 
-def _generate_result(directory: Path, staged: Path) -> None:
-    if not (directory / f"{TIMELINE}.png").exists():
+def _generate_result(directory: Path, site: str, staged: Path) -> None:
+    # A summary of a drill that is still running would be taken for its result.
+    may_be_running = not (directory / SUMMARY).exists() and is_drill_running(site)
+    if not (may_be_running or (directory / f"{TIMELINE}.png").exists()):
         with suppress(OSError):  # a drill that cannot be written to is shown as it is
             write_files(directory)
     write_result(directory, staged)

@@ -13,6 +13,8 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.drills.safety import drill_cache
 from blackstart.drills.safety.open_faults import find_open_faults
+from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
+from blackstart.drivers.time import SystemClock
 from blackstart.loader.inventory import load
 from blackstart.model.repairs.units import ENABLE_SERVICE
 from blackstart.model.results.verdict import Verdict
@@ -276,6 +278,18 @@ def test_finished_drill_is_staged_when_the_next_run_clears_the_results(
     (result,) = results_in(tmp_path / "staged")
     assert (drill_of(result), result["status"]) == (drill.name, "passed")
     assert all((tmp_path / "staged" / own["source"]).exists() for own in result["attachments"])
+
+
+def test_report_writes_no_summary_for_a_drill_that_is_running(tmp_path):
+    summary = make(DRILLS, stories.PASSED) / "summary.json"
+    summary.unlink(missing_ok=True)
+    contents = load_report_contents(RESULTS, DRILLS)
+
+    with hold_site_lock("rack", "test_reboot", SystemClock(), lease_directory()):
+        stage_results(contents, RESULTS, tmp_path / "during")
+        assert not summary.exists()
+    stage_results(contents, RESULTS, tmp_path / "after")
+    assert summary.exists()
 
 
 @pytest.mark.integration
