@@ -195,7 +195,7 @@ def adopt_host_results(file: Path) -> None:
     from blackstart.verify.verification.host_results import import_host_results
 
     try:
-        inventory = load(file)
+        inventory = load(file, own_faults=False)
         directories, _ = find_site_directories(file, inventory.site)
         with using_directories(directories), repeating_options(inventory=file):
             lines = import_host_results(inventory)
