@@ -21,7 +21,12 @@ from blackstart.plugin.service_ids import (
     keywords_for_unread_host,
 )
 from blackstart.plugin.settings import SETTINGS
-from blackstart.plugin.targets import SERVICE_FIXTURE, describe_unusable_fault, is_selected_by_name
+from blackstart.plugin.targets import (
+    SERVICE_FIXTURE,
+    describe_unusable_fault,
+    is_selected_by_name,
+    suggest_consent,
+)
 
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
@@ -104,7 +109,9 @@ class ServiceDrillsPlugin:
         if first_fault != fault and wanted:
             consenting = {host for host in hosts if first_fault in self._inventory.may_break(host)}
             hosts = consenting or (hosts if is_named or self._source.consent_assumed else set())
-            reason = reason or (None if hosts else NO_FIRST_CONSENT.format(first_fault, fault))
+            if not (reason or hosts):
+                reason = NO_FIRST_CONSENT.format(first_fault, fault)
+                suggest_consent(metafunc, self._inventory, first_fault, [*wanted], whole=False)
         if reason is None and wanted and could_be_selected(metafunc.definition):
             if fault not in self._selections:
                 self._selections[fault] = self._select(fault, wanted)
@@ -255,9 +262,12 @@ class ServiceDrillsPlugin:
         for host, choice in selection.choices.items():
             if host in self._selected_hosts or (choice.omitted and not choice.chosen):
                 services = selection.services[host]
-                yield from describe_choice(services, fault, choice, source.clients())
-                listed = [*choice.chosen, *choice.omitted]
-                yield from describe_undrilled(services, fault, listed, source.clients())
+                chosen, *omitted = describe_choice(services, fault, choice, source.clients())
+                yield chosen
+                if self._config.get_verbosity() > 0 or not choice.chosen:
+                    yield from omitted
+                    listed = [*choice.chosen, *choice.omitted]
+                    yield from describe_undrilled(services, fault, listed, source.clients())
         if source.consent_assumed or "units" in self._config.stash.get(SETTINGS, {}):
             return
         hosts = self._hosts(fault)
@@ -285,13 +295,13 @@ class ServiceDrillsPlugin:
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self) -> None:
-        """Print what a plan has chosen, or which services a run has not tried."""
+        """Print what a plan has chosen. Count the services that a run omits, or list them."""
         from blackstart.plugin.display import DISPLAY
 
         display = self._config.stash.get(DISPLAY, None)
         if display is None or not self._selected:
             return
-        from blackstart.observe.services.report import describe_untried
+        from blackstart.observe.services.report import untried_services
 
         for line in self._lines:
             display.print("services", line)
@@ -300,8 +310,11 @@ class ServiceDrillsPlugin:
             tried = {target for name, target in self._tried if name == fault}
             read = self._selections.get(fault, _ServiceSelection()).services
             hosts = (services for host, services in read.items() if host in self._selected_hosts)
-            if line := describe_untried(hosts, fault, tried):
-                display.print("not tried", line)
+            for services in hosts:
+                untried = untried_services(services, tried)
+                display.untried_services.update((services.host, name) for name in untried)
+                if untried and self._config.get_verbosity() > 0:
+                    display.print("not tried", f"{fault} on {services.host}: {', '.join(untried)}")
 
 
 def unread_host_of(item: pytest.Item) -> str:

@@ -4,25 +4,20 @@ from __future__ import annotations
 
 import json
 import shlex
-import sys
 from datetime import date, timedelta
 
 import pytest
 
 from blackstart.drivers.time import SystemClock, wait_for
 from tests.support.machines.debian.host import TIMEOUT_S, debian_host
+from tests.support.machines.debian.installation import PYTHON, install_blackstart
 from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(5 * TIMEOUT_S)]
 
 UNIT = "blackstart-after-reboot-home.service"
-PYTHON = "/opt/blackstart/bin/python3"
-SETUP = f"""
-chmod o+x /root  # Python may be installed there
-mkdir -p /opt/blackstart/bin /srv/site
-ln -s {shlex.quote(sys.executable)} {PYTHON}
-cp {shlex.quote(sys.prefix)}/pyvenv.cfg /opt/blackstart/
-ln -s {shlex.quote(sys.prefix)}/lib /opt/blackstart/lib
+SETUP = """
+mkdir -p /srv/site
 chown admin: /srv/site
 cat >/etc/systemd/system/notes.service <<END
 [Service]
@@ -53,11 +48,7 @@ LEFTOVERS = "find /etc/systemd /run/systemd/system /srv/site -name 'blackstart-*
 @pytest.fixture
 def host(tmp_path):
     with debian_host(tmp_path) as host:
-        source = (str(ROOT / name) for name in ("blackstart", "checks", "inventory", "scenarios"))
-        for path in sorted({sys.base_prefix, sys.prefix, *source} - {"/usr"}):
-            target = f"/run/host/root{path}"
-            host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
-        host.reboot()
+        install_blackstart(host)
         host.console(SETUP).check()
         blackstart(host, "discover --host localhost -o home.yaml").check()
         host.console(EDIT_INVENTORY).check()
@@ -234,7 +225,7 @@ def test_reboot_is_refused_if_the_second_half_could_not_run(host, change, reason
     assert host.console(LEFTOVERS).check() == ""
 
 
-def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
+def test_reboot_is_refused_until_the_typed_sudo_password_is_stored(host):
     host.console(
         "echo admin:typed-secret | chpasswd; sed -i 's/NOPASSWD: //' /etc/sudoers.d/admin"
     ).check()
@@ -249,3 +240,10 @@ def test_reboot_is_refused_if_the_sudo_password_was_typed(host):
 
     assert result.exit_code == 3, result
     assert "sudo on home would need a password" in result.output
+    assert "inventory sudo-password home --inventory" in result.output
+
+    blackstart(host, "inventory sudo-password home <<END\ntyped-secret\nEND").check()
+    run_first_half(host)
+    host.boot()
+    wait_for_second_half(host)
+    assert read_only_attempt(host)["verdict"] == "pass"

@@ -70,7 +70,7 @@ def test_consent_without_units_skips_the_drill_and_the_plan_proposes_some(
     result = run(pytester, "--plan", a1={})
     assert result.ret == 0
     result.stdout.fnmatch_lines(["services  `units:` selects no service-restart drill on a1 *"])
-    result.stdout.fnmatch_lines(["consent *nodes.a1*", "*units: [[]postgresql@15-main]}}"])
+    result.stdout.fnmatch_lines(["consent * allow a1 * --units postgresql@15-main *"])
 
 
 @pytest.mark.extended
@@ -94,7 +94,7 @@ def test_drill_of_an_unreadable_host_is_not_blamed_on_its_file_name(pytester, ru
 def test_misspelt_name_is_refused_and_untried_services_are_listed(
     pytester: pytest.Pytester, runner: Runner
 ) -> None:
-    result = run(pytester, a1={"units": ["ngnix"]})
+    result = run(pytester, "-v", a1={"units": ["ngnix"]})
     assert result.ret == 3
     result.stdout.fnmatch_lines(["*did you mean nginx*"])
     result.stdout.fnmatch_lines(["not tried service-restart on a1: docker, nginx, postgresql@*"])
