@@ -12,6 +12,7 @@ from typing import Any
 
 from allure_commons.model2 import Status
 
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.allure_history import RECOVERY, history_id, metrics_of
 from blackstart.reports.drill.allure_results import (
@@ -25,6 +26,7 @@ from blackstart.reports.drill.contents import ReportContents, ReportedDrill
 from blackstart.reports.drill.directory import TIMELINE
 from blackstart.reports.drill.files import write_files
 from blackstart.reports.drill.latest import LatestDrillResult
+from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.titles import drill_title
 from blackstart.runtime.redaction import mask_record
 from blackstart.ui.web import format_minute
@@ -39,18 +41,17 @@ def stage_results(
 
     A drill keeps the result that pytest wrote, if that still exists. Other tests are copied.
     """
-    staged.mkdir()
-    if results.is_dir():
-        shutil.copytree(results, staged, dirs_exist_ok=True)
+    _copy_results(results, staged)
     drills = {drill.directory.name: drill for drill in contents.all_drills}
     latest = {own.result.drill: own for site in contents.sites for own in site.latest}
     # A test with several drills is one result.
     latest = {
         name: newest for name, newest in latest.items() if newest.result.decided_in not in latest
     }
-    for name in (latest.keys() & drills.keys()) - set(map(drill_of, contents.results)):
-        if drills[name].details is not None:
-            _generate_result(drills[name].directory, staged)
+    # Not ``contents.results``: a run that has started since then has deleted those files.
+    for name in (latest.keys() & drills.keys()) - set(map(drill_of, results_in(staged))):
+        if (details := drills[name].details) is not None:
+            _generate_result(drills[name].directory, details.summary.site, staged)
     readable = {directory.name for directory in contents.stored}
     by_id: dict[str, LatestDrillResult] = {}
     by_file = dict(zip(sorted(staged.glob(_RESULTS)), results_in(staged), strict=True))
@@ -72,6 +73,18 @@ def stage_results(
     return by_id
 
 
+def _copy_results(results: Path, staged: Path) -> None:
+    """Copy pytest's results, or none of them if a new run deletes them meanwhile."""
+    staged.mkdir()
+    try:
+        for file in results.glob("*"):
+            if not file.is_dir():
+                shutil.copy(file, staged)
+    except FileNotFoundError:
+        for file in staged.iterdir():
+            file.unlink()
+
+
 def _distinguish_titles(
     results: Iterable[dict[str, Any]], latest: Mapping[str, LatestDrillResult]
 ) -> None:
@@ -88,8 +101,10 @@ def _distinguish_titles(
             result["name"] += f" {bracket}{parameters}"
 
 
-def _generate_result(directory: Path, staged: Path) -> None:
-    if not (directory / f"{TIMELINE}.png").exists():
+def _generate_result(directory: Path, site: str, staged: Path) -> None:
+    # A summary of a drill that is still running would be taken for its result.
+    may_be_running = not (directory / SUMMARY).exists() and is_drill_running(site)
+    if not (may_be_running or (directory / f"{TIMELINE}.png").exists()):
         with suppress(OSError):  # a drill that cannot be written to is shown as it is
             write_files(directory)
     write_result(directory, staged)

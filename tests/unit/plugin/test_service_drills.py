@@ -26,7 +26,7 @@ def test_other(): ...
 @pytest.fixture
 def runner(monkeypatch: pytest.MonkeyPatch) -> Runner:
     runner = Runner({"a1": stock_host()})
-    site = nullcontext(SimpleNamespace(runner=runner))
+    site = nullcontext(SimpleNamespace(runner=runner, missing_passwords=dict))
     monkeypatch.setattr("blackstart.plugin.core.connect_site", lambda *_: site)
     clients = {("a1", "postgresql@15-main.service"): ["pantry"]}
     monkeypatch.setattr(LiveServiceLister, "clients", lambda _: clients)
@@ -80,6 +80,14 @@ def test_unreachable_host_is_unproven_even_if_a_keyword_names_a_service(
     result = run(pytester, "-k", "postgres", a2={"units": "all"})
     assert result.ret == 3
     result.stdout.fnmatch_lines(["*the services of a2 could not be read: no route to host*"])
+
+
+def test_drill_of_an_unreadable_host_is_not_blamed_on_its_file_name(pytester, runner):
+    result = run(pytester, "--co", "-q", "-k", "postgres or test_other", a2={"units": "all"})
+    assert [line for line in result.outlines if line.startswith("-k ")] == [
+        "-k selects test_unit[a2] because the host's services could not be read, and one of them "
+        "may match; to leave that out: -k '(postgres or test_other) and not test_unit'"
+    ]
 
 
 @pytest.mark.extended
