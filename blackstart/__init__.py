@@ -8,7 +8,7 @@ from importlib import import_module
 from ._compat import modules as _modules
 from ._compat import names as _names
 
-__version__ = "0.8.0"
+__version__ = "0.9.0"
 
 _modules.install()
 _names.install()

@@ -193,7 +193,7 @@ def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> 
             new = set_value(new, path, value)
         inventory = parse(new, "")
         if new != old:
-            codec = next(it for it in _CODECS if content.endswith(old.encode(it)))
+            codec = next(name for name in _CODECS if content.endswith(old.encode(name)))
             mark = content.removesuffix(old.encode(codec))
             _replace_file(file.resolve(), content, mark + new.encode(codec))
     except InventoryError as error:

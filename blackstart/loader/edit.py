@@ -121,7 +121,9 @@ def _separate(text: str, root: _Node, node: _Node) -> str | None:
     if isinstance(node.event, AliasEvent):
         return text[: node.start] + copy + text[node.end :]
     aliases = [
-        it for it in root.walk() if isinstance(it.event, AliasEvent) and it.event.anchor == anchor
+        other
+        for other in root.walk()
+        if isinstance(other.event, AliasEvent) and other.event.anchor == anchor
     ]
     if not aliases:
         return None

@@ -97,4 +97,4 @@ def _upgrade_steps(
         yield "drill", drill
     elif reading is not None:
         yield "allow a drill", consent_command(run.inventory, node, "reboot", {}, run.now.date())
-        yield "drill", drill
+        yield "drill, once allowed", drill

@@ -43,7 +43,12 @@ def server(tmp_path, monkeypatch):
 def check(server, targets=("nas",), agent="", **ssh):
     login = {"user": "ann", "port": server.port, "key": f"file:{server.key}"}
     login |= {"known_hosts": f"file:{server.known_hosts}", **ssh}
-    site = {"site": "lab", "domain": "lan", "ssh": login, "nodes": {"nas": {"address": "127.0.0.1"}}}
+    site = {
+        "site": "lab",
+        "domain": "lan",
+        "ssh": login,
+        "nodes": {"nas": {"address": "127.0.0.1"}},
+    }
     outlook = timer_logins.check_logins(Inventory.model_validate(site), agent, targets)
     return [obstacle.text for obstacle in outlook.obstacles], list(outlook.notes)
 

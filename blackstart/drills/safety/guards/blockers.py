@@ -23,7 +23,8 @@ class NoKnownBlockerGuard:
             if request.terms.has_record():
                 return None
             return SafetyGuardApproval(
-                f"no record in {request.terms.drills.parent}, so open findings are unknown",
+                f"no record in {request.terms.drills.parent} yet; to look for known problems "
+                f"first, run: {blackstart_command('verify')}",
                 is_unproven=True,
             )
         if not request.terms.refuse_blockers:
