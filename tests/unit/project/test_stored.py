@@ -125,6 +125,7 @@ def test_findings_verify_results_and_watch_state_of_format_1_keep_their_meaning(
         ("bbe1dbf7", "3 open, 1 critical", "Sat 2027-01-02"),
         ("be501edc", "4 open, 1 critical", "Sun 2027-01-03"),
         ("a5fa293e", "2 open, 1 critical", "Tue 2027-01-05"),
+        ("0.9.0", "2 open, 1 critical", "Tue 2027-01-05"),
     ],
 )
 def test_stored_blocker_states_and_drill_keep_their_meaning(
@@ -153,7 +154,7 @@ def test_stored_blocker_states_and_drill_keep_their_meaning(
     assert record.latest.state.unread == {}
 
 
-@pytest.mark.parametrize("version", ["c12a0586", "bbe1dbf7", "be501edc", "a5fa293e"])
+@pytest.mark.parametrize("version", ["c12a0586", "bbe1dbf7", "be501edc", "a5fa293e", "0.9.0"])
 def test_stored_result_of_verify_decides_what_is_new(home: Path, version: str) -> None:
     last = read_result(home / version / "reports/verify/home.json")
     blocker = last.findings[0]
@@ -162,7 +163,7 @@ def test_stored_result_of_verify_decides_what_is_new(home: Path, version: str) -
     assert new_finding_keys((*last.findings, other), last) == {other.key}
 
 
-@pytest.mark.parametrize(("version", "number"), [("be501edc", 6), ("a5fa293e", 7)])
+@pytest.mark.parametrize(("version", "number"), [("be501edc", 6), ("a5fa293e", 7), ("0.9.0", 8)])
 def test_state_before_an_upgrade_is_rewritten_whole(home: Path, version: str, number: int) -> None:
     file = home / version / "reports/verify/before-upgrade/home/home.json"
     stored = load_state(file)
@@ -199,7 +200,7 @@ def test_drill_of_format_3_keeps_its_summary_and_is_packed_in_the_present_format
     "version",
     [
         *(".", "5cc2fd6e", "befa9636", "278e0559", "c12a0586", "bbe1dbf7", "be501edc"),
-        *("a5fa293e", "a5fa293e-router"),
+        *("a5fa293e", "a5fa293e-router", "0.9.0"),
     ],
 )
 def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -> None:
