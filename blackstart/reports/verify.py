@@ -475,7 +475,8 @@ def _boot_test_lines(report: VerifyReport, limits: ReportLineLimits) -> Iterator
 def _next_step_lines(report: VerifyReport) -> Iterator[Line]:
     """Yield the next command and, after a GO for an untested boot, the one that boots twins."""
     yield "next", _next_command(report), "bold"
-    is_untested = not all(status.is_current for status in report.boot_tests.values())
+    statuses = report.boot_tests.values()
+    is_untested = not statuses or not all(status.is_current for status in statuses)
     if report.decision.verdict is Verdict.PASS and report.with_twin and is_untested:
         yield "", f"or first test the boot on a copy: {report.with_twin}", ""
 

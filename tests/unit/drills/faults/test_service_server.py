@@ -119,7 +119,7 @@ def test_forwarded_server_is_the_target_and_has_no_role():
     )
     plan = plan_of(site)
     assert plan.target == "other"
-    assert "nodes.other" in refusal_of(site, plan)
+    assert "inventory allow other " in refusal_of(site, plan)
 
 
 def test_server_on_a_machine_without_a_login_is_refused():

@@ -94,7 +94,7 @@ def test_other_units_of_maas_need_no_name_only_together_with_a_controller(tmp_pa
 
 def test_first_active_unit_is_judged_whatever_else_the_scenario_names(tmp_path):
     fault = restart_service("dns1", "redis-server", *MAAS_UNITS)
-    assert "units: [hello, redis-server]" in simulated_refusal(tmp_path, fault, units=("hello",))
+    assert "--units redis-server" in simulated_refusal(tmp_path, fault, units=("hello",))
 
 
 def test_simulation_compares_the_names(tmp_path):
@@ -152,7 +152,7 @@ def test_plan_that_stops_all_users_of_an_excluded_unit_is_refused(tmp_path):
 def test_listed_unit_needs_the_protected_units_that_stop_with_it(tmp_path):
     host = stock_host().unit("crypt", "crypt", RequiredBy="srv.mount").unit("srv.mount")
     steps = [StopUnitStep(unit="srv.mount"), StopUnitStep(unit="crypt.service")]
-    assert "units: [crypt, srv.mount]" in refusal_on(tmp_path, host, steps, units=("crypt",))
+    assert "--units srv.mount" in refusal_on(tmp_path, host, steps, units=("crypt",))
     assert refusal_on(tmp_path, host, steps, units=("crypt", "srv.mount")) is None
     selection = choose(host.services, ["crypt", "srv.mount"], "service-stop")
     assert ([item.name for item in selection.chosen], selection.errors) == (["crypt.service"], {})
@@ -162,8 +162,8 @@ def test_listed_unit_needs_the_protected_units_that_stop_with_it(tmp_path):
     ("off_s", "later_s", "refusal"),
     [
         (60, 120, None),
-        (61, 0, "max_duration: 61s"),
-        (60, 180, "max_duration: 2m"),
+        (61, 0, "--set max_duration=61s"),
+        (60, 180, "--set max_duration=2m"),
         (60, 7200, "weaken the fault"),
     ],
 )
