@@ -139,7 +139,8 @@ def sudo_password(host: str, inventory_file: str) -> None:
     address = (inventory.nodes.get(host) or inventory.guests[host]).address
     secret = directory / f"{host}.{inventory.site}@{address}"
     write_private(secret, f"{password}\n".encode())
-    click.echo(f"sudo on {host} accepted the password; saved it in {secret}")
+    click.echo(f"sudo on {host} accepted the password")
+    click.echo(f"saved it as plain text that only you and root can read, in {secret}")
     content = file.read_bytes()
     data = read_yaml(decode(content)).data
     # A host's section replaces the site's, and inherits nothing from it.

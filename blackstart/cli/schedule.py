@@ -163,7 +163,7 @@ def _describe_outlook(stored: DrillSchedule, *, with_notes: bool = True) -> str:
         warnings += (f"cannot notify: {error}" for error in find_destination_errors(inventory))
         if inventory.notify is None or not inventory.notify.to:
             test = blackstart_command("watch test", inventory=stored.inventory)
-            notes.append(f"no result is sent; add `notify:` (docs/how-to/watch.md), then: {test}")
+            notes.append(f"no result is sent; add `notify:` as in the README, then run: {test}")
     if warnings and summary == NO_OBSTACLE:
         summary = "would be allowed, but:"
     lines = [*refusals, *(f"warning: {text}" for text in warnings)]
@@ -214,6 +214,8 @@ def list_schedules() -> None:
             service.name, "ActiveState", "Result", "ExecMainStatus", "ExecMainStartTimestamp"
         )
         click.echo(f"  {_describe_last_run(timer.get('LastTriggerUSec'), properties, recorded)}")
+        if properties.get("Result", "success") != "success":
+            click.echo(f"  for the reason, see: {systemd.log_command(service.stem)}")
     sys.exit(1 if inactive else 0)
 
 

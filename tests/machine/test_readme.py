@@ -19,10 +19,19 @@ from tests.support.paths import ROOT
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(6 * TIMEOUT_S)]
 
 SECTION = (ROOT / "README.md").read_text().split("## Use it on your site")[1].split("\n## ")[0]
-INSTALL, CLUSTER, ONE_SERVER, (ATTEND,), (BEFORE, AFTER) = (
+INSTALL, CLUSTER, ONE_SERVER, (ATTEND,), NOTIFY, (BEFORE, AFTER) = (
     re.findall(r"(?m)^    (.+)", part) for part in SECTION.split("\n### ")
 )
 SHORTEN_WAITS = r"printf 'hold: 3s\nsettle: 3s\n' >>home.yaml"
+PHONE = """\
+[Service]
+StandardOutput=append:/run/phone
+ExecStart=/usr/bin/python3 -uc "from http.server import *; \\
+    BaseHTTPRequestHandler.do_POST = lambda request: [ \\
+        print(request.rfile.read(int(request.headers['Content-Length']))), \\
+        request.send_response(200), request.end_headers()]; \\
+    HTTPServer(('127.0.0.1', 8080), BaseHTTPRequestHandler).serve_forever()"
+"""
 MAX_PLAN_LINES, MAX_VERDICT_LINES = 15, 12
 
 
@@ -83,7 +92,7 @@ def test_second_computer_schedules_a_reboot_and_verifies_another(nas, desk):
         assert result.ok, result.stdout
         return result.stdout
 
-    run(*INSTALL)
+    run("\n".join(INSTALL))
     assert "0 of 3" in follow(run, CLUSTER)
     with ThreadPoolExecutor() as pool:
         for _ in range(3):
@@ -94,6 +103,11 @@ def test_second_computer_schedules_a_reboot_and_verifies_another(nas, desk):
             assert verdict
             assert count_lines(rest) <= MAX_VERDICT_LINES
     assert "has no known obstacle" in run("blackstart schedule list")
+
+    desk.host.unit("phone.service", PHONE)
+    run("systemctl start phone")
+    run("\n".join(NOTIFY).replace("ntfys://ntfy.example.org", "ntfy://127.0.0.1:8080"))
+    assert "TEST home" in run("cat /run/phone")
 
     assert re.search(r"(?m)^GO ", run(BEFORE))
     nas.reboot()

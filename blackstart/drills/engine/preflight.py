@@ -414,9 +414,8 @@ class DrillPreflight(DrillComponent):
                 else ProgressMessageKind.GUARD_PASSED
             )
             text = f"{result.guard}: {result.display_text}"
-            self.log.note(
-                ProgressMessage(text, kind, guard=result.guard, is_warning=result.is_warning)
-            )
+            flags = {"is_warning": result.is_warning, "is_unproven": result.is_unproven}
+            self.log.note(ProgressMessage(text, kind, guard=result.guard, **flags))
             if result.blocks_drill:
                 yield f"{result.guard}: {result.refusal}"
 

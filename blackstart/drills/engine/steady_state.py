@@ -210,7 +210,7 @@ class RecoveryWaiter:
         subjects = self.probes.subjects()
         down = {name for name in subjects if self.probes.held(name) is None}
         awaited = [name for name in waiting if name in down]
-        status = join_first(awaited, 3) or f"all of them to stay healthy for {self.hold_s:.0f} s"
+        status = join_first(awaited, 3) or f"the {self.hold_s:.0f} s hold time to end"
         show = self.remind if status == self._last_status else self.progress
         self._last_status = status
         if awaited:

@@ -342,9 +342,10 @@ def manual_command(inventory: Inventory, host: str, command: str) -> str:
     if host in local_nodes(inventory):
         return command if os.geteuid() == 0 else f"sudo sh -c {words}"
     if access.user != "root" and access.sudo:  # -t: sudo may prompt for a password
-        return (
-            f"{ssh_command(access, str(address), 'ssh', '-t')} {shlex.quote(f'sudo sh -c {words}')}"
-        )
+        remote = f"sudo sh -c {words}"
+        # Double quotes are easier to read around single ones, unless the shell would expand it.
+        quoted = shlex.quote(remote) if set(remote) & set('"$`\\!') else f'"{remote}"'
+        return f"{ssh_command(access, str(address), 'ssh', '-t')} {quoted}"
     return f"{ssh_command(access, str(address), 'ssh')} {words}"
 
 

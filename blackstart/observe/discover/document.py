@@ -420,7 +420,7 @@ def _render_header(  # noqa: PLR0913
     yield "#   blackstart inventory allow HOST FAULT --until YYYY-MM-DD"
     yield from render_unread_comments(hosts, cluster)
     yield ""
-    yield "# The site's name, which discover's --site sets; you pass it to --arm to permit a drill."
+    yield "# The site's name. A drill that you start without a schedule needs it as --arm."
     yield dump_yaml({"site": to_host_label(name, "site")})
     domain = searched.value or ""
     try:

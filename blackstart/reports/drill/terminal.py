@@ -642,7 +642,9 @@ class FaultPlanPrinter(DrillObserver):
         if not (self.is_verbose or note.data.get("is_warning")):
             self._unlisted_guards.add(note.data["guard"])
         elif self.is_verbose or note not in self.reported:
-            self.write(format_line("guard", note))
+            is_bare = note.data.get("is_unproven") and not self.is_verbose
+            text = note.removeprefix(f"{note.data['guard']}: ")
+            self.write(format_line("warning", text) if is_bare else format_line("guard", note))
             self.reported.add(note)
 
     def drill_end(self, directory: Path) -> None:

@@ -10,11 +10,11 @@ from pathlib import Path
 
 from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.repairs.display import fix_lines
-from blackstart.model.results.questions import repeats_comparison
+from blackstart.model.results.questions import NOT_WORKING_BEFORE, repeats_comparison
 from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.text import count
+from blackstart.model.values.text import count, join_first
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.key_points import (
     MOST,
@@ -127,6 +127,9 @@ def _describe_drill(
     if recorded.restarted_by_undo:
         yield f"  the undo restarted {recorded.restarted_by_undo}"
     yield from (f"  warning: {text}" for text in setup_warnings(recorded, summary))
+    for host in summary.hosts:
+        if names := [item.name for item in host.coverage.prior_failures] if host.coverage else []:
+            yield f"  {NOT_WORKING_BEFORE} the drill, on {host.host}: {join_first(names, MOST)}"
     new = [cause for cause in causes if cause not in listed]
     for cause in new[:MOST]:
         listed.add(cause)

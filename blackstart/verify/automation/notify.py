@@ -16,6 +16,7 @@ from blackstart.drills.safety.journal import journals
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, Unproven, UsageError
@@ -96,7 +97,7 @@ def notify_about_drills(  # noqa: PLR0913
     if inventory.notify is None or awaits_second_half(file.parent for file in journal_files):
         return
     recorded = tuple(read_site_drills(journal_files, inventory.site))
-    summary = _summarize_drills(inventory, drills, recorded)
+    summary = _summarize_drills(inventory, drills, recorded, schedule)
     if summary.verdict is Verdict.PASS and exit_code == Verdict.FAIL.exit_code:
         headline = "the drills passed, but a test or fixture without a drill failed"
         lines = summary.body.splitlines()
@@ -170,13 +171,17 @@ def list_journal_files(drills: Path) -> frozenset[Path]:
 
 
 def _summarize_drills(
-    inventory: Inventory, drills: Path, recorded: Sequence[RecordedDrill]
+    inventory: Inventory, drills: Path, recorded: Sequence[RecordedDrill], schedule: str | None
 ) -> Notification:
     late, _ = save_findings(inventory, drills)
     lines = [f"overdue: {item}" for item in truncate_lines(late)]
     if not recorded:
-        headline = "no drill was run; run the same command by hand to see why"
-        return compose_message(Verdict.UNPROVEN, inventory.site, headline, lines)
+        headline = "no drill was run" + f" by the schedule {schedule}" * bool(schedule)
+        headline += ", because another one was running" * is_drill_running(inventory.site)
+        output = systemd.log_command(unit_name(schedule)) if schedule else "the command's output"
+        return compose_message(
+            Verdict.UNPROVEN, inventory.site, headline, [f"for the reason, see: {output}", *lines]
+        )
     names = {item.directory.name for item in recorded}
     slower = tuple(_describe_slow_recoveries(inventory, drills, names))
     return compose_drill_message(inventory.site, recorded, lines, slower, inventory)

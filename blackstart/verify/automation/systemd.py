@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import pwd
 import re
+import shlex
 import subprocess
 from collections.abc import Mapping
 from contextlib import suppress
@@ -185,6 +186,11 @@ def read_properties(unit: str, *names: str) -> Mapping[str, str]:
 def systemctl_prefix() -> list[str]:
     """Return ``systemctl``, followed by ``--user`` unless this process is root."""
     return ["systemctl"] if os.geteuid() == 0 else ["systemctl", "--user"]
+
+
+def log_command(unit: str) -> str:
+    """Return the command that shows the output of a unit's last run."""
+    return shlex.join(["journalctl", *systemctl_prefix()[1:], "-u", unit, "-n", "30"])
 
 
 def systemctl(*arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:

@@ -196,7 +196,9 @@ def test_plan_lists_a_warning_once_and_the_passed_guards_only_if_verbose(tmp_pat
     plan = (*PYTEST, "--plan", "-k", "healthy or lost")
     brief, verbose = run(tmp_path, *plan).said, run(tmp_path, *plan, "-v").said
 
-    assert re.findall(r"^guard +([a-z-]+):", brief, re.MULTILINE) == ["blockers"]
+    assert re.findall(r"^(guard|warning) +(no record)?", brief, re.MULTILINE) == [
+        ("warning", "no record")
+    ]
     assert brief.count("passed; -v shows them") == verbose.count("quorum: passed") == 2
     assert ("downtime" in brief, "downtime" in verbose) == (False, True)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
+from contextlib import nullcontext
 from datetime import date
 from pathlib import Path
 from typing import Any
@@ -12,11 +13,18 @@ from typing import Any
 import pytest
 
 from blackstart.drills.safety.journal_append import TOLD
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers import notify
+from blackstart.drivers.time import SystemClock
 from blackstart.loader.inventory import load
+from blackstart.model.results.coverage import ComparisonCoverage
+from blackstart.model.results.host_comparison import HostStateDiff
+from blackstart.model.results.questions import PriorFailure, VerdictCategory
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.reports.drill.directory import read_directory
+from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.findings.store import (
     FindingStore,
     findings_file,
@@ -216,6 +224,34 @@ def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path:
     titles = [sent["title"] for _, sent in receiver.got]
     assert titles[0] == entry.data["title"]
     assert titles[1].startswith("UNPROVEN rack: no drill was run")
+
+
+def test_run_without_a_drill_names_its_schedule_a_running_drill_and_its_log(receiver, tmp_path):
+    (tmp_path / "ntfy").write_text(receiver.url("json"))
+    (tmp_path / "ntfy").chmod(0o600)
+    destinations = Notify(to=(f"file:{tmp_path / 'ntfy'}",))
+    site = load(resolve_shipped("inventory/rack.yaml")).model_copy(update={"notify": destinations})
+    arguments = [f"--drills={tmp_path / 'drills'}", "--unattended", "--of-schedule=monthly"]
+    for lock in nullcontext(), hold_site_lock("rack", "test", SystemClock(), machine_directory()):
+        with lock, telling.notifying_about_drills(site, arguments):
+            pass
+
+    (_, idle), (_, busy) = receiver.got
+    assert idle["title"] == "UNPROVEN rack: no drill was run by the schedule monthly"
+    assert busy["title"] == f"{idle['title']}, because another one was running"
+    assert "-u blackstart-monthly" in busy["message"]
+
+
+def test_notification_of_a_pass_names_what_did_not_work_before(tmp_path, monkeypatch):
+    recorded = read_directory(make(tmp_path, Story()))
+    failure = PriorFailure(question=VerdictCategory.DNS, name="lookups")
+    host = HostStateDiff(host="nas", coverage=ComparisonCoverage(prior_failures=(failure,)))
+    summary = summary_of(recorded).model_copy(update={"hosts": (host,)})
+    monkeypatch.setattr("blackstart.verify.automation.message.summary_of", lambda _: summary)
+
+    message = compose_drill_message("home", [recorded])
+    assert message.verdict is Verdict.PASS
+    assert "not working before the drill, on nas: lookups" in message.body
 
 
 def late_finding(drills: Path, site: str) -> None:
