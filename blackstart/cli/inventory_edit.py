@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import difflib
 import getpass
 import os
 import re
@@ -188,6 +187,8 @@ def _load_host(file: Path, host: str) -> tuple[Inventory, Keys]:
 
 def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> Inventory:
     """Set values in an inventory, print the difference, and return the new inventory."""
+    import difflib
+
     old = new = decode(content)
     try:
         for path, value in changes.items():

@@ -87,13 +87,6 @@ class TerminalOutputPlugin:
                 self._console, label, text, style or ("dim" if is_time else label_style(label))
             )
 
-    def print_unwrapped(self, label: str, text: str) -> None:
-        """Print a labelled line without line breaks, so that it can be copied."""
-        from blackstart.ui.terminal import format_line
-
-        with self.without_status():
-            self.write_plain(format_line(label, text))
-
     def without_status(self) -> AbstractContextManager[None]:
         """Return a context in which the live progress line is hidden."""
         return self._status.hidden() if self._status else nullcontext()

@@ -113,7 +113,7 @@ class DrillSummaryPlugin:
             if not (self._offline and result == "skipped"):
                 self._print_reasons(result)
         for hint in consent_hints(self._config, self._inventory, self._tests):
-            self._display.print_unwrapped("consent", hint)
+            self._display.print("consent", hint)
         if quiet and exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
             self._display.print("result", "no scenario matches the selection, so no drill ran")
             if not (self._offline or self._config.getoption("plan")):

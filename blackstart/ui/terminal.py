@@ -38,7 +38,7 @@ _SHELL_WORD = re.compile(r""" *(?:\w's\b|s'(?= )|'[^']*'|"(?:\\.|[^"\\])*"|\\.|[
 _COMMAND = re.compile(
     r"\b(?:fix|inspect|manually): |\b(?:blackstart|pytest|sudo|ssh) [a-z]+ .*-|`| --\w|  # "
 )
-_COMMAND_LABELS = frozenset({"next", "fix", "inspect"})
+_COMMAND_LABELS = frozenset({"next", "fix", "inspect", "consent"})
 
 
 def wrap(text: str, width: int, indent: int = 0, *, command: bool | None = None) -> str:

@@ -114,7 +114,9 @@ def test_outage_of_another_node_is_reported(tmp_path):
     harness = harness_of(tmp_path)
     ScriptedCommand(harness, CommandResult(0, "", ""), lambda: silence(harness.world, 12, "server"))
     assert run(harness) == "unproven"
-    assert "blast-radius [router]: another machine went silent: server missed" in output(harness)
+    assert "unexpected outage [router]: another machine went silent: server missed" in output(
+        harness
+    )
 
 
 @pytest.mark.parametrize(("reboots_later", "verdict"), [(False, "unproven"), (True, "pass")])

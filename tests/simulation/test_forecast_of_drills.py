@@ -96,7 +96,8 @@ def test_first_drill_on_a_site_prints_no_forecast(made: Path) -> None:
 def test_second_drill_reports_how_many_recovery_times_were_within_the_forecast(made: Path) -> None:
     directory, result = made / "2", "5 of 5 recovery times were within the forecast range"
     summary = summarise(directory)
-    assert f"forecast  {result}" in brief_result_lines(summary, directory)
+    assert ("forecast", result) in {(line.label, line.text) for line in lines(summary, directory)}
+    assert result not in "".join(brief_result_lines(summary, directory))
     assert result in page(read_directory(directory), summary)
     assert DrillSummary.model_validate_json((directory / "summary.json").read_bytes()) == summary
 

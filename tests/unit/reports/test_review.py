@@ -229,7 +229,7 @@ def test_shortened_reason_keeps_the_error_at_the_end_of_a_structured_log_line():
         "/etc/prometheus/alertmanager.yml); as a result, port 9093/tcp no longer listens"
     )
     for short in (shorten_reason(reason), shorten_reason(reason, 180)):
-        assert short.startswith("came-back [mon]: prometheus-alertmanager.service has")
+        assert short.startswith("recovery [mon]: prometheus-alertmanager.service has")
         assert 'err="undefined receiver"' in short
         assert not re.search("ts=|caller=|level=", short)
     assert shorten_reason("with level=5 source=nas: lost") == "with level=5 source=nas: lost"

@@ -9,6 +9,7 @@ import pytest
 from rich.console import Console
 
 from blackstart.drills.invariants.came_back import NAME as CAME_BACK
+from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summarise
@@ -81,7 +82,7 @@ def test_summary_lists_every_loss_and_five_results_of_each_other_invariant(tmp_p
     )
     found = shown(make(tmp_path, Story(extra=extra)))
     failed = line(found, "fail")
-    assert [failed.count(f"{name} [") for name in names] == [7, 5, 5]
+    assert [failed.count(with_plain_name(f"{name} [")) for name in names] == [7, 5, 5]
     assert "          ... and 4 more invariants did not pass; see summary.json" in found
 
 
@@ -123,7 +124,7 @@ def test_summary_of_a_crashed_drill_shows_the_unreverted_fault_and_how_to_revert
 def test_fault_without_effect_is_shown_as_unconfirmed_and_unproven(tmp_path: Path) -> None:
     found = shown(make(tmp_path, told.DID_NOT_BITE))
     assert line(found, "effect") == "effect    not confirmed: pve1 runs on, boot id 3f2a0c1e"
-    assert "fault-bit [pve1]" in line(found, "unproven")
+    assert "no effect [pve1]" in line(found, "unproven")
     assert "test_node_reboot.py::test_node_reboot[pve1]" in line(found, "next")
 
 
