@@ -62,7 +62,9 @@ def import_host_results(inventory: Inventory) -> list[str]:
 
     store.update_under_lock(store.findings_file(drills, inventory.site), with_host_findings)
     tracked = {finding.key[1:] for book in books for finding in book.findings}
-    stored = dict.fromkeys(own for entry in latest for own in _findings_of(entry, inventory))
+    stored = dict.fromkeys(
+        finding for entry in latest for finding in _findings_of(entry, inventory)
+    )
     untracked = [
         finding
         for finding in stored
@@ -100,7 +102,9 @@ def _latest_results(inventory: Inventory) -> Iterator[_HostResult]:
     """Yield the results of the built-in checks on unchanged hosts, the newest first."""
     pending = ssh_endpoints(inventory)
     results = filter(None, map(read_result, RECORDS.glob("*.json")))
-    for result in sorted(results, key=lambda own: own.began_at or own.taken_at, reverse=True):
+    for result in sorted(
+        results, key=lambda stored: stored.began_at or stored.taken_at, reverse=True
+    ):
         if result.act == CHANGE or getattr(result, "own_checks", None) is not None:
             continue
         endpoints: Mapping[str, str] = getattr(result, "endpoints", {})

@@ -106,7 +106,10 @@ def test_addresses_command_only_warns_of_a_single_dhcp_server(tmp_path, monkeypa
     assert line(output, "PASS").endswith("0 problems, 0 unproven, 1 warning")
     assert "far is the only DHCP server" in line(output, "warning (one server): ")
     book = json.loads((tmp_path / "book.json").read_text())
-    assert (book["verdict"], [own["kind"] for own in book["findings"]]) == ("pass", ["one server"])
+    assert (book["verdict"], [finding["kind"] for finding in book["findings"]]) == (
+        "pass",
+        ["one server"],
+    )
 
 
 def test_addresses_command_exits_1_when_a_guest_would_change_its_ip_at_a_dhcpd_restart(

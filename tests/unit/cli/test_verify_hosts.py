@@ -187,4 +187,8 @@ def test_new_inventory_has_the_result_of_its_host(command, tmp_path, monkeypatch
             verify(home, host, "--save", "home.yaml")
     original = read_result(Path("reports/verify/hosts/nas.json"))
     copied = read_site_status(load(Path("home.yaml")), DRILLS).last
-    assert {own.key for own in copied.findings} == {own.key for own in original.findings} != set()
+    assert (
+        {finding.key for finding in copied.findings}
+        == {finding.key for finding in original.findings}
+        != set()
+    )

@@ -277,7 +277,7 @@ def test_finished_drill_is_staged_when_the_next_run_clears_the_results(
 
     (result,) = results_in(tmp_path / "staged")
     assert (drill_of(result), result["status"]) == (drill.name, "passed")
-    assert all((tmp_path / "staged" / own["source"]).exists() for own in result["attachments"])
+    assert all((tmp_path / "staged" / file["source"]).exists() for file in result["attachments"])
 
 
 def test_report_writes_no_summary_for_a_drill_that_is_running(tmp_path):

@@ -35,7 +35,7 @@ def test_failure_blocks_drills_of_the_new_site_until_it_is_repaired(home):
 
     status = new_site()
 
-    keys = {(own.claim, own.target) for own in status.book.open_findings}
+    keys = {(finding.claim, finding.target) for finding in status.book.open_findings}
     assert keys == {(ENABLED, "nas"), ("of_site", "lab")}
     assert len(drill_blockers(status, "reboot", "nas")) == 2
     assert "NO-GO  lab" in home.run("history --inventory lab.yaml --page page.html").output
@@ -67,7 +67,7 @@ def test_service_that_a_reboot_lost_is_reported_once(home, reboots_first):
 def test_failure_of_a_twin_outlasts_a_later_run_without_one(home):
     home.broken.add(NGINX)
     assert (verify_host(home, "--twin"), verify_host(home)) == (1, 1)
-    assert [own.check for own in new_site().decide().blockers] == ["twin_runs_units"]
+    assert [finding.check for finding in new_site().decide().blockers] == ["twin_runs_units"]
 
 
 @pytest.mark.extended(keep=1)
@@ -88,7 +88,7 @@ def test_result_of_another_host_is_not_used(home, keys):
 def test_site_is_unproven_if_a_host_was_never_verified(home):
     assert verify_host(home) == 0
     status = new_site(nodes={"nas": NAS, "db": NAS | {"address": "127.0.0.9"}})
-    assert (status.last.decision, [own.target for own in status.decide().unseen]) == (
+    assert (status.last.decision, [finding.target for finding in status.decide().unseen]) == (
         "unproven",
         ["db"],
     )
