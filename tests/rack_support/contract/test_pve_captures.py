@@ -90,7 +90,7 @@ FAILED = "UPID:pve1:000000B3:000563ED:6B005736:qmstart:100:root@pam:"
 
 def _replayed() -> list[str]:
     if not CAPTURES.exists():
-        return []
+        return ["absent"]  # the fixture `recorded` skips it with the reason
     elsewhere = {*OTHER_NODE, *MANY_FACTS, *OF_NO_CONCERN, *HELD_ON_ANOTHER_CALL}
     return [name for name in exchanges("*.txt") if name not in elsewhere]
 
