@@ -61,6 +61,7 @@ def test_a_nas_without_a_login_is_written_and_prevents_no_drill(beside_a_nas: Ow
     nas = declared["nodes"]["nas1"]
     assert (nas["address"], nas["role"], nas["ssh"]) == (STORE, "nas", "none")
     assert declared["mounts"]["web1-media"]["server"] == "nas1"
+    assert beside_a_nas.types(f"{beside_a_nas.typed[-1]} -v") == 0
     assert "the mounts from nas1 respond: /mnt/media on web1" in beside_a_nas.said
 
 

@@ -54,7 +54,9 @@ def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> Non
     shell(host, f"sed -i '/^OnCalendar/s/=.*/=yearly/' {timer}; systemctl daemon-reload")
     wait_for_service(host, "failed")
     said = blackstart(host, "list")[1]
-    assert said.rstrip().endswith(": unproven"), said
+    *_, last_run, advice = said.splitlines()
+    assert last_run.endswith(": unproven"), said
+    assert advice.endswith(": journalctl -u blackstart-soon -n 30")
     assert said.startswith("soon: lab, *:*:0/20; next ")
     assert blackstart(host, added)[0] == 2, "the name is taken"
     assert blackstart(host, "remove soon") == (0, "removed the schedule soon\n")

@@ -168,6 +168,8 @@ def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual
     assert len(home.drills) == 9
 
     titles = [sent["title"] for _, sent in home.receiver.got]
+    titles[-1], _, reason = titles[-1].partition(": the drill did not finish: ")
+    assert reason.startswith("its journal stops in phase inject")
     usual = f"PASS lab: {DRILL}: everything recovered in"
     assert [re.sub(r"\d+m?\d*s", "TIME", title) for title in titles] == [
         *[f"{usual} TIME"] * 3,
@@ -188,7 +190,7 @@ def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual
     page = Path("page.html").read_text()
     assert "FAIL</span> A fault has not been reverted: reboot on a1</h1>" in page
     assert "blackstart recover --inventory lab.yaml</code>" in page
-    assert "<p>NOT REVERTED: reboot on a1</p>" in page
+    assert "<p>NOT REVERTED: reboot on a1: the drill did not finish: " in page
     assert re.search(r"<p>guest/box recovered in \S+, usually \S+</p>", page)
     assert re.search(
         r"MISSED</span> weekly, \S+: the scheduled time passed while this machine was", page
@@ -201,7 +203,7 @@ def test_notifications_and_reports_match_the_results_of_ten_scheduled_and_manual
     assert [place.verdict for place in manifest.chain] == ["pass"] * 8 + ["unproven"]
     assert [run.schedule for run in manifest.missed] == ["weekly"]
     text = files[PAGE].decode()
-    assert f"{titles[-1]}</td>".replace(DRILL, f"{DRILL[:11]}<wbr>{DRILL[11:]}") in text
+    assert titles[-1].replace(DRILL, f"{DRILL[:11]}<wbr>{DRILL[11:]}") in text
     assert "revert the fault: blackstart recover" in text
     assert "not measured: the drill did not finish" in text
     assert re.search(r">box</td><td[^>]*>nas:backup/102</td><td[^>]*>1.0 days</td>", text)

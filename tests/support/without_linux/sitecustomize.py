@@ -44,6 +44,8 @@ def _without_proc(function):
 for module, names in LINUX_ONLY.items():
     for name in names:
         vars(module).pop(name, None)
+    if hasattr(module, "__all__"):
+        module.__all__ = [name for name in module.__all__ if name not in names]
 for name in ("stat", "lstat", "readlink"):
     setattr(os, name, _without_proc(getattr(os, name)))
 sys.addaudithook(_audit)

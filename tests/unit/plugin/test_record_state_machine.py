@@ -162,9 +162,11 @@ class OwnerTests(RuleBasedStateMachine):
         assert reported.reason == dict(run.junit)["reason"] == reason
         assert reason.startswith(run.notification.title.partition("test_survives: ")[2].rstrip("…"))
         assert all(reason in unescape(page) for page in (status, files["report.html"].decode()))
-        problem = reason.partition("]: ")[2].partition("\n")[0]
+        problem = reason.partition("]: ")[2]
         findings = (finding.problem for finding in project.findings.open_findings)
-        texts = (run.output, allure[summary.id]["statusDetails"]["message"], " ".join(findings))
+        # Outside the drill's block, the message is pytest's, which keeps its line breaks.
+        message = allure[summary.id]["statusDetails"]["message"].replace("\n", "; ")
+        texts = (run.output, message, " ".join(findings))
         assert all(problem in text for text in texts)
 
     @invariant()
