@@ -158,9 +158,9 @@ def _check_listed(  # noqa: PLR0913
         if reason is None:
             return None
         omitted = f"`units: all` omits {service.name} ({protected_class(service) or reason})"
+        name = services.consent_name(service)
         return MissingConsent(
-            omitted if reason else f"`units:` does not name {service.name}",
-            (services.consent_name(service), *needed),
+            omitted if reason else f"{service.name} needs `units: [{name}]`", (name, *needed)
         )
     if not unnamed:
         return None

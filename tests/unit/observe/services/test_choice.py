@@ -142,7 +142,7 @@ def test_plan_lists_and_proposes_first_the_services_with_clients() -> None:
         (["postgresql"], KILL, "postgresql@15-main", None),
         (["docker", "gateway"], RESTART, "docker", None),
         ([], RESTART, "nginx", "--units nginx"),
-        (["wiki"], RESTART, "nginx", "does not name nginx.service"),
+        (["wiki"], RESTART, "nginx", "nginx.service needs `units: [nginx]`"),
         (["all"], KILL, "postgresql@15-main", "omits postgresql@15-main.service (database)"),
         (["all"], RESTART, "ssh", "--units ssh"),
         (["docker"], RESTART, "docker", "would take down gateway (VPN or tunnel)"),
