@@ -23,8 +23,8 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
     result = DrillRoom(tmp_path, inventory).run("test_node_reboot", "pve1")
 
     result.assert_failures(
-        ("guests-boot", "k3s1"),
         ("names-resolve", "maas"),
+        ("guests-boot", "k3s1"),
         ("containers-run", "web"),
         *(("addresses-stable", guest.name) for guest in PVE.guests),
         ("reservations-kept", "maas"),
@@ -32,6 +32,7 @@ def test_reboot_fails_the_assertions_on_guests_dns_containers_and_addresses(tmp_
         ("services-answer", "web"),
         ("nodes-ready", "k3s"),
     )
+    assert result.judgement("guests-boot", "k3s1")["caused_by"] == "addresses-stable"
     evidence = result.judgement("addresses-stable", "k3s1")["evidence"]
     new_address = [line for line in evidence if "10.77.0.2" in line]
     assert any(moved.mac in line for line in new_address)
