@@ -89,7 +89,8 @@ def test_other_units_of_maas_need_no_name_only_together_with_a_controller(tmp_pa
     host = stock_host().unit("maas-rackd", "rackd").unit("maas-proxy", "squid")
     proxy, rack = (RestartUnitStep(unit=f"maas-{name}.service") for name in ("proxy", "rackd"))
     assert refusal_on(tmp_path, host, [proxy, rack], target="dns1", units=("a",)) is None
-    assert "name maas-proxy" in refusal_on(tmp_path, host, [proxy], target="dns1", units=("a",))
+    refusal = refusal_on(tmp_path, host, [proxy], target="dns1", units=("a",))
+    assert "--units maas-proxy" in refusal
 
 
 def test_first_active_unit_is_judged_whatever_else_the_scenario_names(tmp_path):
