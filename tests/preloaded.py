@@ -39,6 +39,7 @@ import pytest
 from pydantic import BaseModel
 
 from tests import reach, speed_patches
+from tests.pidfd import pidfd_open
 
 ROOT = Path(__file__).parents[1]
 PARTS = (
@@ -232,7 +233,7 @@ def _read_request(connection: socket.socket) -> tuple[dict[str, Any], list[int]]
 
 def _supervise(connection: socket.socket, child: int) -> None:
     """Send the wait status to the client, or kill the command if the client disconnects."""
-    handle = os.pidfd_open(child)
+    handle = pidfd_open(child)
     ready, _, _ = select.select([connection, handle], [], [])
     if handle not in ready:
         os.kill(child, signal.SIGKILL)

@@ -33,6 +33,7 @@ from tests import preloaded
 from tests.coverage import agent_processes
 from tests.mutation import keys, mutants, scope
 from tests.mutation.mutants import SOURCES, Mutant
+from tests.pidfd import pidfd_open
 from tests.suites import ROOT
 
 CACHE = ROOT / ".tox/mutation-cache"
@@ -363,7 +364,7 @@ def _in_fork(function: Callable, *arguments, timeout_s=TIMEOUT_S) -> tuple[list,
             finally:
                 os._exit(2)
         try:
-            handle = os.pidfd_open(child)
+            handle = pidfd_open(child)
             select.select([handle], [], [], timeout_s)
             os.close(handle)
         finally:

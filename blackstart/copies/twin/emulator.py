@@ -14,6 +14,7 @@ from pathlib import Path
 
 from blackstart.copies.twin import debian
 from blackstart.errors import Unproven
+from blackstart.linux.memory_files import open_memory_file
 from blackstart.pace import paced
 
 X86, ARM = "x86_64", "aarch64"
@@ -134,8 +135,9 @@ def kvm_works(command: tuple[str, ...]) -> bool:
     """
     if platform.machine() != "x86_64" or not os.access("/dev/kvm", os.R_OK | os.W_OK):
         return False
-    with open(os.memfd_create("kvm-test"), "wb", buffering=0) as rom:  # noqa: PTH123
+    with open_memory_file("kvm-test", "wb") as rom:
         rom.write(_KVM_TEST.rjust(0x10000 - 1, b"\0") + b"\0")  # it begins at the reset vector
+        rom.flush()
         arguments = [*command, "-accel", "kvm", "-m", "16", "-nodefaults", "-display", "none"]
         arguments += ["-device", "isa-debug-exit,iobase=0xf4", "-no-reboot"]
         arguments += ["-bios", f"/proc/self/fd/{rom.fileno()}"]

@@ -17,6 +17,7 @@ from pathlib import Path
 from blackstart.copies.twin.change import launcher, relay
 from blackstart.drivers.sudo import PASSWORDS
 from blackstart.errors import Refusal, Unproven
+from blackstart.linux.memory_files import open_memory_file
 from blackstart.linux.virtualisation import DOCKER_MARKER, PODMAN_MARKER
 from blackstart.pace import paced
 
@@ -63,7 +64,7 @@ def running(command: str, access: SandboxPermissions) -> Iterator[subprocess.Pop
     with ExitStack() as stack:
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         stack.enter_context(ours).settimeout(START_S)
-        with theirs, open(os.memfd_create("change"), "w+") as file:  # noqa: PTH123
+        with theirs, open_memory_file("change", "w+") as file:
             json.dump(request, file)
             file.seek(0)
             descriptors = file.fileno(), theirs.fileno()

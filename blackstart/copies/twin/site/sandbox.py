@@ -13,6 +13,7 @@ from pathlib import Path
 
 from blackstart.drills.safety.state_directory import VARIABLE as STATE
 from blackstart.errors import Refusal, Unproven
+from blackstart.linux.memory_files import open_memory_file
 from blackstart.runtime.signals import run_forwarding_signals
 
 VARIABLE = "BLACKSTART_TWINS"
@@ -72,7 +73,7 @@ def run_isolated(
         agents: The sockets of ssh agents. No other local socket can be reached.
     """
     descriptors = {name: it.fileno() for name, it in sockets.items()}
-    with open(os.memfd_create("twins"), "w+b") as file:  # noqa: PTH123
+    with open_memory_file("twins", "w+b") as file:
         pickle.dump(TwinSandboxInputs(content, descriptors, _network_namespace()), file)
         file.seek(0)
         inherited = {

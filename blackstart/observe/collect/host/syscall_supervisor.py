@@ -58,6 +58,7 @@ NETWORK_CALLS = ("connect", "bind", "sendto", "sendmsg", "sendmmsg", "write", "w
 FLAGS_ARGUMENT = {"open": 1, "openat": 2}
 """The calls that open a file, with the position of their flags. The path precedes those."""
 
+MFD_CLOEXEC = 1
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -175,9 +176,10 @@ class Supervisor:
 
     def _replace_log(self, key: int, pid: int, address: int, flags: int) -> int | None:
         """Return the descriptor that replaces a log, or ``None`` to let the call proceed."""
-        with suppress(OSError, OverflowError):
+        with suppress(OSError, OverflowError, ValueError):
             if is_read_only_log(pid, read_memory(pid, address, 4096).partition(b"\0")[0], flags):
-                with open(os.memfd_create("log"), "wb") as log:
+                # Portable builds of Python lack os.memfd_create.
+                with open(libc.memfd_create(b"log", MFD_CLOEXEC), "wb") as log:
                     request = struct.pack("=QIIII", key, 0, log.fileno(), 0, flags & os.O_CLOEXEC)
                     return int(fcntl.ioctl(self._listener, NOTIF_ADDFD, bytearray(request)))
         return None

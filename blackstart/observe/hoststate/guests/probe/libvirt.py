@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from xml.etree import ElementTree as ET
 
+from blackstart.linux.memory_files import open_memory_file
 from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report
 from blackstart.observe.hoststate.guests.probe.network import container_activity, machine_activity
 
@@ -130,7 +131,7 @@ def _shutdown_time(host: HypervisorProbeContext) -> float:
 
 def libvirt_screen(host: HypervisorProbeContext, name: str) -> bytes:
     """Return a machine's screen, which ``virsh`` writes into this process's memory."""
-    with os.fdopen(os.memfd_create("screen"), "rb") as memory:
+    with open_memory_file("screen", "rb") as memory:
         if host.is_active(*_DAEMONS):
             path = f"/proc/{os.getpid()}/fd/{memory.fileno()}"
             host.output(*host.virsh, "screenshot", f"--domain={name}", f"--file={path}")

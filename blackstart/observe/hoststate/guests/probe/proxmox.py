@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from blackstart.linux.memory_files import open_memory_file
 from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report
 from blackstart.observe.hoststate.guests.probe.network import container_activity, machine_activity
 
@@ -210,7 +211,7 @@ def _monitor(host: HypervisorProbeContext, vmid: str) -> Iterator[Callable[..., 
 
 def proxmox_screen(host: HypervisorProbeContext, vmid: str) -> bytes:
     """Return a machine's screen, which QEMU writes into this process's memory."""
-    with os.fdopen(os.memfd_create("screen"), "rb") as memory, _monitor(host, vmid) as execute:
+    with open_memory_file("screen", "rb") as memory, _monitor(host, vmid) as execute:
         path = f"/proc/{os.getpid()}/fd/{memory.fileno()}"
         execute("screendump", filename=path)
         return Path(path).read_bytes()

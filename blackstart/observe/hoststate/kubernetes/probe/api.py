@@ -18,6 +18,8 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
+from blackstart.linux.memory_files import open_memory_file
+
 Json = dict[str, Any]
 PAGE_SIZE = 500
 _NAMES_ONLY = "application/json;as=Table;g=meta.k8s.io;v=v1"
@@ -146,7 +148,7 @@ class KubernetesApiConnection(KubernetesApi):
         context.load_verify_locations(cadata=config.pem("certificate-authority") or "none")
         if certificate := config.pem("client-certificate"):
             # The ssl module loads a key only from a path, and nothing may be written to a disk.
-            with open(os.memfd_create("identity"), "w") as memory:
+            with open_memory_file("identity", "w") as memory:
                 print(certificate, config.pem("client-key"), sep="\n", file=memory, flush=True)
                 context.load_cert_chain(f"/proc/self/fd/{memory.fileno()}")
         token = config.value("token")
