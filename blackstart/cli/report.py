@@ -52,7 +52,7 @@ def report(  # noqa: PLR0913, PLR0917 - an option each
 
     The overview shows the site's status, what failed and when it was repaired, and each scenario's
     latest result and recovery times. It needs no other software. The Allure report beside it has
-    every step and attachment. It needs Node.js 20 or later and, the first time, access to the npm
+    every step and attachment. It needs Node.js 26 or later and, the first time, access to the npm
     registry; the command says what is missing.
 
     Exit code 0: the report was written, whatever its verdicts; 1: there is nothing to report.

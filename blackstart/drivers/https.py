@@ -408,7 +408,7 @@ def root_cause(error: BaseException) -> ConnectionErrorCause:
             return ConnectionErrorCause(_PRESENTED + format_fingerprint(another[1]), "not_pinned")
         if isinstance(seen, OSError) and seen.strerror:
             words = seen.strerror
-    closed = "EOF occurred" in words or "closed (EOF)" in words  # the latter on Python 3.11.2
+    closed = "EOF occurred" in words
     return ConnectionErrorCause(words, "closed" if closed else "other")
 
 

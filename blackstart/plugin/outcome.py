@@ -176,10 +176,6 @@ def _is_drill_failure(error: BaseException | None) -> bool:
 
 
 def _drop_traceback(seen: pytest.ExceptionInfo[BaseException], error: BaseException) -> None:
-    """Drop a trace that is not shown, because pytest would parse the source of each of its lines.
-
-    In CPython 3.11 that ends the whole run when another thread formats a traceback at the same
-    time, as paramiko's threads do ("AST constructor recursion depth mismatch").
-    """
+    """Drop a trace that is not shown, because pytest would parse the source of each line."""
     seen.traceback = seen.traceback[:0]
     error.__cause__, error.__suppress_context__ = None, True

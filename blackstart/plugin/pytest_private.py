@@ -19,7 +19,7 @@ _LONGEST_REPR = 20_000
 """Of a longer ``repr``, such as that of a site, only the beginning is converted and shown."""
 UNSUPPORTED = (
     "blackstart cannot look up fixtures in pytest {version} ({reason}), so nothing was run or "
-    "changed; upgrade blackstart, or install a tested pytest: pip install 'pytest>=8.4,<9.3'"
+    "changed; upgrade blackstart, or install a tested pytest: pip install 'pytest>=9.2,<9.3'"
 )
 
 

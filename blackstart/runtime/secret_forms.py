@@ -39,7 +39,6 @@ _PAIR_NAME = (
 
 _QUOTE = r"""\\{0,7}["']"""
 """Matches a quote, which each level of ``repr`` or JSON may have escaped."""
-# Groups are made atomic with (?>...), because Python before 3.11.5 mismatches possessive ones.
 _QUOTED = (
     rf"[bfru]?(?P<quote>{_QUOTE})(?P<quoted>(?>(?:(?!(?P=quote))(?:\\.|.)){{0,8192}}))(?P=quote)"
 )

@@ -101,7 +101,7 @@ async def _stop_emulator(serial: asyncio.Server, emulator: asyncio.subprocess.Pr
 
 async def _stream_log(log: Path, _: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Stream new output of a log file to a client, until the connection closes."""
-    # CPython 3.11's server logs a cancelled handler as an error.
+    # asyncio's server may log a cancelled handler as an error.
     quiet = suppress(OSError, asyncio.CancelledError)
     with closing(writer), quiet, log.open("rb") as console:
         console.seek(0, os.SEEK_END)

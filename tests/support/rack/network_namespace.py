@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,15 +11,6 @@ import pytest
 
 from blackstart.practice.rack import enter
 from blackstart.practice.rack.network import HANDLE
-
-CLONE_NEWNET = 0x40000000
-_LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def _enter(network: int) -> None:
-    """setns(2); Python has it as os.setns only since 3.12."""
-    if _LIBC.setns(network, CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), "setns")
 
 
 @contextmanager
@@ -39,8 +29,8 @@ def within(namespace: Path) -> Iterator[None]:
     if os.geteuid() != 0:
         pytest.skip("entering a network namespace within the process needs root")
     with Path("/proc/thread-self/ns/net").open() as before, namespace.open() as network:
-        _enter(network.fileno())
+        os.setns(network, os.CLONE_NEWNET)
         try:
             yield
         finally:
-            _enter(before.fileno())
+            os.setns(before, os.CLONE_NEWNET)
