@@ -171,7 +171,7 @@ def run(bench: Bench, series: Series, *words: str) -> None:
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True) as process:
         try:
             process.wait(DRILL_S * bench.slowness)
-        except (KeyboardInterrupt, subprocess.TimeoutExpired):
+        except KeyboardInterrupt, subprocess.TimeoutExpired:
             process.send_signal(signal.SIGINT)
             process.wait()
             raise

@@ -121,7 +121,7 @@ def profile(meter: Meter) -> dict[str, Cost]:
         script += [section, replace(counter, name=f"at{number}")]
     answers = sections.run(meter.runner, meter.host, script, timeout_s=TIMEOUT_S)
     lines = [answers[it.name].output()[0] for it in script[::2]]
-    costs = map(meter.between, lines, lines[1:])
+    costs = map(meter.between, lines, lines[1:], strict=False)
     return {it.name: cost for it, cost in zip(boot.SECTIONS, costs, strict=True)}
 
 

@@ -175,7 +175,7 @@ def alone(way: str, count: int) -> dict[str, float] | None:
     command = [sys.executable, __file__, "--one", way, str(count)]
     try:
         done = subprocess.run(command, stdout=subprocess.PIPE, timeout=BOUND_S + 10, check=True)
-    except (subprocess.TimeoutExpired, subprocess.CalledProcessError):
+    except subprocess.TimeoutExpired, subprocess.CalledProcessError:
         return None
     found: dict[str, float] = json.loads(done.stdout)
     return found

@@ -53,7 +53,7 @@ def list_stages() -> list[str]:
 def read_result(source: str, stage: str) -> StageResult | None:
     try:
         return StageResult(**json.loads((RESULTS / source / f"{stage}.json").read_text()))
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
 
 

@@ -63,7 +63,7 @@ class _ModuleAliasFinder:
     """
 
     def find_spec(
-        self, name: str, directories: "Sequence[str] | None", _target: object = None
+        self, name: str, directories: Sequence[str] | None, _target: object = None
     ) -> ModuleSpec | None:
         if not name.startswith("blackstart."):
             return None

@@ -70,7 +70,7 @@ def expect(  # noqa: PLR0913 - a keyword each
         )
 
 
-def value_of(fact: Observed[T]) -> T:
+def value_of(fact: Observed[T]) -> T:  # noqa: UP047 (T is a released name)
     """Return the value of a fact. Raises ``Unproven``, citing its source, if it was not read."""
     if fact.value is None:
         raise Unproven(f"{fact.source}: {fact.error or 'no answer'}", because=fact.because)

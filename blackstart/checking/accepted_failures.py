@@ -10,13 +10,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 import pytest
 
 from blackstart.errors import Found
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -52,7 +49,7 @@ def raise_unless_accepted(failure: Found) -> None:
     scope.deferred.append(failure)
 
 
-def omit_accepted_unless_all(items: Iterable[T], name: Callable[[T], str]) -> list[T]:
+def omit_accepted_unless_all[T](items: Iterable[T], name: Callable[[T], str]) -> list[T]:
     """Omit accepted items while others remain, so that a fix does not touch them."""
     every, accepted = list(items), _scope.get(_AcceptedFindingScope(())).accepted
     return [it for it in every if name(it) not in accepted] or every

@@ -131,7 +131,7 @@ def _show_signer(manifest: bytes, signature: bytes, signers: Path, made_at: str)
     """
     try:
         made = min(datetime.fromisoformat(made_at).astimezone(UTC), datetime.now(UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise Unproven(f"{MANIFEST}: made_at is not a valid time") from None
     click.echo(f"signed by {verify_signature(manifest, signature, signers, made)}")
     click.echo(f"the key's validity was checked as of {made.isoformat(timespec='seconds')}")

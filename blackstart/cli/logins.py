@@ -96,7 +96,7 @@ def local_user() -> str | None:
     """Return the name of the current user, or ``None`` if the user id has no name."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return None
 
 

@@ -108,5 +108,5 @@ def _parse_statements(file: Path) -> list[ast.stmt]:
     """Parse a Python file without running it; return no statements if that fails."""
     try:
         return ast.parse(file.read_bytes()).body
-    except (OSError, SyntaxError, ValueError):
+    except OSError, SyntaxError, ValueError:
         return []

@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -23,7 +23,6 @@ from blackstart.runtime.shipped import resolve_shipped
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 _SHOWN_DEFAULTS = {
     DefaultSitePolicy.DEFAULT_SITE: "the default site, else the practice cluster",
     DefaultSitePolicy.LAST_RESULT: "the site of the latest verify",
@@ -51,7 +50,7 @@ def _remember_drills(context: click.Context, _option: click.Parameter, value: Pa
     )
 
 
-def inventory_option(
+def inventory_option[Command: Callable[..., Any]](
     about: str, fallback: DefaultSitePolicy = DefaultSitePolicy.DEFAULT_SITE
 ) -> Callable[[Command], Command]:
     """Return the ``--inventory`` option; ``fallback`` selects the site if it is not given."""
@@ -65,7 +64,7 @@ def inventory_option(
     )
 
 
-def json_option(about: str) -> Callable[[Command], Command]:
+def json_option[Command: Callable[..., Any]](about: str) -> Callable[[Command], Command]:
     """Return the ``--json FILE`` option, which the command receives as ``output``."""
     return click.option(
         "--json",
@@ -75,7 +74,9 @@ def json_option(about: str) -> Callable[[Command], Command]:
     )
 
 
-def drills_option(about: str, *, checked: bool = True) -> Callable[[Command], Command]:
+def drills_option[Command: Callable[..., Any]](
+    about: str, *, checked: bool = True
+) -> Callable[[Command], Command]:
     """Return the ``--drills`` option. If ``checked``, a path that is a file is a usage error."""
     return click.option(
         "--drills",

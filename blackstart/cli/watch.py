@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -64,7 +64,6 @@ from blackstart.verify.automation.watch.timing import (
 from blackstart.verify.automation.watch.twins import ALWAYS, POLICIES
 from blackstart.verify.verification.status import read_site_status
 
-F = TypeVar("F", bound=Callable[..., Any])
 SCHEDULE = click.option(
     "--on",
     "calendar",
@@ -75,7 +74,7 @@ SCHEDULE = click.option(
 )
 
 
-def _add_twin_options(command: F) -> F:
+def _add_twin_options[F: Callable[..., Any]](command: F) -> F:
     options = (
         click.option(
             "--twin",

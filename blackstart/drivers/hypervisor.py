@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from blackstart.drivers.base import (
     BackupConfigReader,
@@ -27,7 +27,6 @@ from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 
-F_co = TypeVar("F_co", bound=Record, covariant=True)
 DISCOVERY_PATIENCE = 5
 """The factor on timeouts in discovery, where a slow answer is better than a missing guest."""
 
@@ -90,7 +89,7 @@ class HypervisorDriver(ABC):
         return {}
 
 
-class SshHypervisorDriver(HypervisorDriver, Generic[F_co]):
+class SshHypervisorDriver[F_co: Record](HypervisorDriver):
     """A hypervisor that is managed by running its command-line tool on each node over ssh."""
 
     facts: type[F_co]

@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Container, Iterator, Mapping
 from http import HTTPStatus
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import urlencode
 
 from pydantic import BaseModel, Field, ValidationError
@@ -31,8 +30,6 @@ from blackstart.model.snapshots.k3s_facts import K3sNode
 from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
-
-T = TypeVar("T")
 
 CONNECT_S = paced(5.0)
 """The timeout for a connection, including the TLS handshake."""
@@ -171,7 +168,7 @@ class K3sClient:
         for api in self._apis.values():
             api.close()
 
-    def _get_from_any_server(
+    def _get_from_any_server[T](
         self,
         path: str,
         read: Callable[[HttpResponse], T],
@@ -217,7 +214,7 @@ class K3sClient:
         lost.because = first_cause_if_all_known(failure.because for failure in failures.values())
         raise lost
 
-    def _get_from_server(
+    def _get_from_server[T](
         self,
         server: str,
         path: str,

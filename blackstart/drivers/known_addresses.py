@@ -80,7 +80,7 @@ def last_addresses(name: str) -> tuple[str, ...]:
     """Return the saved addresses of a name; a missing or damaged file has none."""
     try:
         return tuple(filter(family, _file(name).read_text("ascii").split()))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
 
 

@@ -158,7 +158,7 @@ class _Kubeconfig:
         try:
             # Load all scalars as strings, because a token may look like a number.
             document = YAML(typ="base", pure=True).load(_read_text(path))
-        except (YAMLError, ValueError, OverflowError, RecursionError):
+        except YAMLError, ValueError, OverflowError, RecursionError:
             document = None  # The parser's error would quote the file, which contains secrets.
         if not isinstance(document, Mapping) or "contexts" not in document:
             raise UsageError(f"{path} is not a kubeconfig; `kubectl config view` shows the format")

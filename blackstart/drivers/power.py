@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import TypeVar
 
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.drivers.timeouts import combine_errors
 from blackstart.errors import DriverError, NotOffered, Rejected, TimedOut, Unreachable, Untrusted
-
-T = TypeVar("T")
 
 
 class PowerDriverSelector:
@@ -97,7 +94,7 @@ class PowerDriverSelector:
                 failures.append(error)
         raise _combine_failures(host, failures)
 
-    def _query(self, host: str, query: Callable[[PowerControl], T]) -> T:
+    def _query[T](self, host: str, query: Callable[[PowerControl], T]) -> T:
         failures: list[DriverError] = []
         for driver in self._drivers_for(host):
             try:

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 from urllib.parse import urljoin, urlsplit
 
 from blackstart.drivers.base import BackOn, PowerState
@@ -64,8 +64,6 @@ _FOREIGN_REDIRECT = (
 _UNREACHABLE_FIX = "check that the BMC has power and network, or correct nodes.{}.out_of_band"
 # Some BMCs fail with keep-alive connections, and some with compression.
 _HEADERS = {"Connection": "close", "Accept-Encoding": "identity", "OData-Version": "4.0"}
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +148,7 @@ class RedfishPowerDriver:
         """Invoke the action at ``path`` on a host's BMC. The request is sent only once."""
         self._run_system_action(host, lambda system: system.command(path, body))
 
-    def _run_system_action(self, host: str, act: Callable[[_RedfishSystem], T]) -> T:
+    def _run_system_action[T](self, host: str, act: Callable[[_RedfishSystem], T]) -> T:
         controller = self._controllers.get(host)
         if controller is None:
             raise Rejected(f"{host}: the inventory declares no Redfish BMC")

@@ -18,7 +18,7 @@ from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.errors import Unproven, Unreachable
 from blackstart.pace import paced
 
-TestinfraHost: TypeAlias = Host
+TestinfraHost: TypeAlias = Host  # noqa: UP040 (a `type` alias would not be the class)
 COMMAND_TIMEOUT_S = paced(30.0)
 
 

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TypeVar
 
 from tenacity import RetryCallState, Retrying, retry_if_result, wait_fixed
 
@@ -72,11 +71,10 @@ class Deadline:
         return max(self.at - self.clock.monotonic(), 0.0)
 
 
-T = TypeVar("T")
 _ROUNDING_S = 1e-6
 
 
-def wait_for(
+def wait_for[T](
     clock: Clock, poll: Callable[[], T | None], *, bound_s: float, poll_s: float = 1.0
 ) -> T | None:
     """Call ``poll`` every ``poll_s`` seconds until it returns a value, and return that value.
@@ -94,7 +92,7 @@ def wait_for(
     return attempts(poll)
 
 
-def poll_until(
+def poll_until[T](
     deadline: Deadline, poll: Callable[[], T], is_done: Callable[[T], bool], *, poll_s: float
 ) -> T:
     """Call ``poll`` until its value ``is_done`` or the deadline is over, and return the last value.

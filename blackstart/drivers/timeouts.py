@@ -12,14 +12,12 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import timeout_factor
 
-K = TypeVar("K")
-V = TypeVar("V")
 KILL_AFTER_S = 2
 TIMEOUT_EXITS = (124, 137)
 """Exit statuses of timeout(1): 124 if TERM ended the command, 137 if it took KILL."""
@@ -29,10 +27,10 @@ class ThreadCallTimeoutError(TimedOut):
     """A call did not return within its timeout, and its thread was left running."""
 
 
-_Outcome = tuple[K, V | BaseException]
+type _Outcome[K, V] = tuple[K, V | BaseException]
 
 
-def gather(
+def gather[K, V](
     calls: Mapping[K, Callable[[], V]], *, workers: int, timeout_s: float
 ) -> dict[K, V | DriverError]:
     """Run the calls in up to ``workers`` threads, within ``timeout_s`` seconds in total.
@@ -52,7 +50,7 @@ Part = tuple[Callable[[], Any], Callable[[DriverError], Any]]
 """A call, and a function that builds its fallback result if it fails or times out."""
 
 
-def gather_with_fallbacks(
+def gather_with_fallbacks[K](
     parts: Mapping[K, Part], *, workers: int, timeout_s: float
 ) -> dict[K, Any]:
     """Run calls like ``gather``, but replace each error with that call's fallback result."""
@@ -63,7 +61,7 @@ def gather_with_fallbacks(
     }
 
 
-def observe(source: str, read: Callable[[], V]) -> Observed[V]:
+def observe[V](source: str, read: Callable[[], V]) -> Observed[V]:
     """Call ``read`` and wrap its result in a fact; driver and parse errors become its error."""
     try:
         return Observed(source=source, value=read())
@@ -73,7 +71,7 @@ def observe(source: str, read: Callable[[], V]) -> Observed[V]:
         return unknown_fact(source, f"the output could not be parsed: {error}")
 
 
-def _run_until_deadline(
+def _run_until_deadline[K, V](
     calls: Mapping[K, Callable[[], V]], workers: int, timeout_s: float
 ) -> dict[K, V | DriverError]:
     todo: queue.SimpleQueue[tuple[K, Callable[[], V]]] = queue.SimpleQueue()
@@ -100,7 +98,7 @@ def _run_until_deadline(
     return answers
 
 
-def _run_queued_calls(
+def _run_queued_calls[K, V](
     todo: queue.SimpleQueue[tuple[K, Callable[[], V]]],
     done: queue.SimpleQueue[_Outcome[K, V]],
     over: threading.Event,
@@ -116,7 +114,7 @@ def _run_queued_calls(
             done.put((key, error))
 
 
-def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
+def first_success[K, V](calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
     """Run several calls concurrently and return the first successful result.
 
     Raises their combined errors if all raise ``DriverError``, and ``ThreadCallTimeoutError`` after
@@ -147,7 +145,7 @@ def first_success(calls: Mapping[K, Callable[[], V]], *, timeout_s: float) -> V:
     raise combine_errors([failures[key] for key in calls])
 
 
-def in_background(call: Callable[[], V]) -> Future[V]:
+def in_background[V](call: Callable[[], V]) -> Future[V]:
     """Start a call in a thread that does not keep the process alive."""
     future: Future[V] = Future()
 
@@ -169,7 +167,7 @@ def combine_errors(failures: Sequence[DriverError]) -> DriverError:
     return kind("; ".join(str(it) for it in failures))
 
 
-def call_with_timeout(call: Callable[[], V], *, timeout_s: float, what: str) -> V:
+def call_with_timeout[V](call: Callable[[], V], *, timeout_s: float, what: str) -> V:
     """Return the result of a call, or raise a ``ThreadCallTimeoutError`` that names ``what``."""
     answers = _run_until_deadline({what: call}, 1, timeout_s)
     if what not in answers:

@@ -278,7 +278,7 @@ def _find_paste_artifact(text: str, problem: tuple[int, str]) -> tuple[int, str]
         _compose_nodes(re.sub(INVISIBLE, "", re.sub(ODD_SPACE, " ", text)))
     except MarkedYAMLError as error:
         return None if _describe_syntax_error(error) == problem else nearest
-    except (UnreadableYamlError, OverflowError, ValueError):
+    except UnreadableYamlError, OverflowError, ValueError:
         pass  # a problem further down
     return nearest
 

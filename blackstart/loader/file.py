@@ -6,7 +6,6 @@ import json
 import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TypeVar
 
 from pydantic import BaseModel, ValidationError
 
@@ -20,8 +19,6 @@ MAX_BYTES = 1 << 18
 
 _NO_KEYS = frozenset({"[key]", "[access]", "[flag]", "[none]"})
 """Parts of pydantic's error paths that are not keys in the file, such as union tags."""
-
-M = TypeVar("M", bound=BaseModel)
 
 
 def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
@@ -57,7 +54,7 @@ def read_text_file(path: Path, remedy: str, *, too_large: str = "") -> str:
         raise UnreadableYamlError(line, text) from None
 
 
-def validate_document(
+def validate_document[M: BaseModel](
     document: YamlDocument, model: type[M]
 ) -> tuple[M | None, list[FileLineDiagnostic]]:
     """Validate a document against a model; return the instance (or ``None``) and all problems.

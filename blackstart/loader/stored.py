@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TypeVar
 
 from blackstart.errors import UsageError
 from blackstart.model.repairs.stored import (
@@ -13,8 +12,6 @@ from blackstart.model.repairs.stored import (
     without_retired_fixes,
 )
 from blackstart.model.values.observed import Record
-
-R = TypeVar("R", bound=Record)
 
 
 class UnusableFile(UsageError):
@@ -25,7 +22,7 @@ class DamagedFile(UnusableFile):
     """A stored file cannot be parsed, so replacing it loses nothing that is still usable."""
 
 
-def load_record(
+def load_record[R: Record](
     file: Path, kind: type[R], remedy: str = "", *, proven_fixes_since: int = 1
 ) -> R | None:
     """Return the record in a file, or ``None`` if there is no file. Raises ``UnusableFile``.
@@ -49,7 +46,7 @@ def load_record(
         elif may_have_retired_fixes(content):
             content = json.dumps(without_retired_fixes(document)).encode()
         return kind.model_validate_json(content)
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise UnusableFile(f"{file} cannot be read: {error.strerror}") from error

@@ -55,7 +55,7 @@ def is_blackstart_source(file: Path) -> bool:
         kinds = ast.Import | ast.ImportFrom | ast.Assign | ast.AnnAssign | ast.AugAssign
         lines = (ast.unparse(node) for node in statements if isinstance(node, kinds))
         return any(_USAGE.match(line.encode()) for line in lines)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return True
 
 

@@ -53,7 +53,7 @@ def record_not_run(
             refused = error.reasons if isinstance(error, Refusal) else []
             reason = _describe(error)
             journal.write("drill.end", verdict=Verdict.UNPROVEN, not_run=reason, refused=refused)
-    except (BlackstartError, OSError, ValueError, TypeError):  # the test has failed in any case
+    except BlackstartError, OSError, ValueError, TypeError:  # the test has failed in any case
         return []
     observer = drill_observers(item.config, clock, simulated=kind is SiteKind.SIMULATED)
     log = DrillLogWriter(journal, observer, options.directory)

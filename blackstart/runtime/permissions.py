@@ -30,7 +30,7 @@ def user_name() -> str:
     """Return the name of this process's user, or its uid if it has none."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"user {os.getuid()}"
 
 

@@ -96,7 +96,7 @@ def _find_interpreter_exit() -> Callable[[int], object] | None:
         import ctypes  # noqa: PLC0415 - some builds of Python lack it
 
         return ctypes.pythonapi.Py_Exit
-    except (ImportError, AttributeError):
+    except ImportError, AttributeError:
         return None
 
 

@@ -178,7 +178,7 @@ def _mask_json(text: str, convert: Callable[[Any], Any]) -> str | None:
     try:
         data = json.loads(text)
         masked = convert(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if masked == data:
         return text

@@ -114,7 +114,7 @@ def fixes() -> tuple[str, ...]:
                 call(EVERY[name], given)
             except Found as error:
                 found.append(error.fix)
-            except (BlackstartError, KeyError):  # asked in another way, in its own tests
+            except BlackstartError, KeyError:  # asked in another way, in its own tests
                 continue
     return tuple(dict.fromkeys(found))
 

@@ -120,7 +120,7 @@ class Run:
             with self.disk.filling(), drill.fault(first, *then):
                 drill.recovers(*promises(self.harness.site, first))
                 drill.hold(2.0)
-        except (DrillFailed, DrillUnproven, DrillAborted):
+        except DrillFailed, DrillUnproven, DrillAborted:
             return False
         return True
 

@@ -14,7 +14,7 @@ from dataclasses import asdict, replace
 from functools import partial
 from multiprocessing import Pipe
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from uuid import uuid4
 
 from distributed import CancelledError, Client, Future, KilledWorker, Reschedule, get_worker
@@ -41,7 +41,6 @@ REPLACEMENT_S = paced(60.0)
 """How long a task waits for a worker that fits it, as for one that its nanny restarts."""
 SILENCE_S = paced(600.0)
 """The timeout without any progress. Dask gives up a silent worker after half of this."""
-T = TypeVar("T")
 
 
 def boot_on_workers(  # noqa: PLR0913
@@ -145,7 +144,7 @@ class _TwinJobTracker:
             info = self._client.sync(
                 self._scheduler.identity, n_workers=-1, callback_timeout=4 * CONNECT_S
             )
-        except (OSError, RuntimeError, CancelledError):
+        except OSError, RuntimeError, CancelledError:
             raise Unproven("the connection to the Dask scheduler was lost") from None
         declared = (it["resources"] for it in info["workers"].values())
         return [it for it in declared if it.get(self._label)]
@@ -154,7 +153,7 @@ class _TwinJobTracker:
         """Return the most memory that a worker of the site declares, or 0."""
         return int(max((it.get(MEMORY, 0) for it in self._workers()), default=0)) >> 20
 
-    def run(
+    def run[T](
         self, function: Callable[[TwinJob, Report], T], jobs: Sequence[TwinJob]
     ) -> Iterator[tuple[str, T | str]]:
         """Yield each host's result as it arrives, or the reason why there is none."""
@@ -200,7 +199,7 @@ class _TwinJobTracker:
         return None
 
 
-def _result_of(future: Future[T | str]) -> T | str | None:
+def _result_of[T](future: Future[T | str]) -> T | str | None:
     """Return a task's result, the reason why it has none, or ``None`` while it is pending."""
     try:
         # Even a finished task can time out, because Dask repeats it if its worker is lost.
@@ -215,7 +214,7 @@ def _result_of(future: Future[T | str]) -> T | str | None:
         return f"a Dask worker failed ({error}); it needs this version of blackstart"
 
 
-def _run_in_child(function: Callable[[TwinJob, Report], T], job: TwinJob) -> T | str:
+def _run_in_child[T](function: Callable[[TwinJob, Report], T], job: TwinJob) -> T | str:
     """Run a job in a process of its own, and relay its status; runs on a worker."""
     here, (ours, theirs) = get_worker(), Pipe()
     key = here.get_current_task()

@@ -6,15 +6,13 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from blackstart.cli import verify_change
 from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import UsageError
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +55,7 @@ class TwinOptions:
         return next((reason for reason, value in reasons.items() if value), None)
 
 
-def twin_options(command: F) -> F:
+def twin_options[F: Callable[..., Any]](command: F) -> F:
     """Add ``--twin`` and its options to a command; ``take_twin_options`` reads them."""
     options = (
         click.option(

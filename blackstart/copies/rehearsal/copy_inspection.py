@@ -9,7 +9,7 @@ import re
 import shlex
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.copies.rehearsal.copy_facts import (
     AGENT_SILENT,
@@ -76,7 +76,6 @@ HOOKS = 2
 _COUNTED = re.compile(r"counter (\w+) \{\s+packets (\d+)")
 _FRAME = re.compile(r'"(\S+)" \. ([0-9a-f:]{17}) \. ([0-9a-f:]{17}) \. (\w+)')
 """Matches a recorded frame: interface, source MAC, destination MAC and protocol."""
-T = TypeVar("T")
 
 
 def interfaces_command(vmid: int, kind: str = "qemu") -> str:
@@ -379,7 +378,7 @@ class RestoredGuestMonitor:
         except DriverError:
             return None
 
-    def _read_fact(
+    def _read_fact[T](
         self, copy: PlannedGuestCopy, line: str, read: Callable[[Any], T]
     ) -> Observed[T]:
         source = f"ssh {self.rehearsal.target}: {line}"

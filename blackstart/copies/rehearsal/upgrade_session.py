@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from blackstart.copies.rehearsal.copy_inspection import RestoredGuestMonitor
 from blackstart.copies.rehearsal.copy_shell import RestoredGuestShell, UnmarkedGuestError
@@ -21,8 +21,7 @@ from blackstart.predict.upgrades.jobs import SHELL
 
 SILENCE_S = paced(120.0)
 """How long a guest agent may be unresponsive, because an upgrade restarts it."""
-T = TypeVar("T")
-Waiting = Generator[None, None, T]
+type Waiting[T] = Generator[None, None, T]
 
 
 class UpgradeAbortedError(Exception):
@@ -96,7 +95,7 @@ class GuestUpgradeSession:
             )
         raise UpgradeAbortedError(f"the step '{part}' failed in the copy: {words}", proven=False)
 
-    def retry_until_result(self, call: Callable[[], T | None], within_s: float) -> Waiting[T]:
+    def retry_until_result[T](self, call: Callable[[], T | None], within_s: float) -> Waiting[T]:
         """Repeat a call until it returns something other than ``None``, or time out."""
         deadline, why = self.now() + within_s, "timed out"
         while True:

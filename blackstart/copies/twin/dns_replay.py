@@ -48,7 +48,7 @@ def replay(names: RecordedNames, message: bytes) -> bytes | None:
         query = dns.message.from_wire(message)
         (question,) = query.question
         reply = dns.message.make_response(query, recursion_available=True)
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         return None
     addresses = names.get(question.name.to_text(omit_final_dot=True).lower())
     if addresses is None or question.rdtype not in _RECORD_TYPES.values():

@@ -108,7 +108,7 @@ def _output(arguments: list[str]) -> str:
         done = subprocess.run(
             arguments, capture_output=True, text=True, timeout=paced(30), check=False
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ""
     return done.stdout
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from blackstart.copies.twin.console import StuckBootState
 from blackstart.copies.twin.loss import (
@@ -25,7 +24,6 @@ from blackstart.copies.twin.loss import (
 from blackstart.observe.hoststate.changes import RecoveryPendingReason, join_first_names
 from blackstart.pace import paced
 
-K = TypeVar("K", bound=Hashable)
 DEAD_END_S = 8.0
 """How long a dead end must stay on the console. The UEFI shell counts down for five seconds."""
 IDLE_AT_PROMPT_S = paced(40.0)
@@ -314,18 +312,20 @@ def excuse_late(loss: TwinRegression, *, slow: bool) -> TwinRegression:
 # --- Several boots.
 
 
-def _failures(boot: Mapping[K, TwinRegression]) -> set[K]:
+def _failures[K: Hashable](boot: Mapping[K, TwinRegression]) -> set[K]:
     return {key for key, loss in boot.items() if loss.lack is None}
 
 
-def _confirmed(boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K]) -> set[K]:
+def _confirmed[K: Hashable](
+    boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K]
+) -> set[K]:
     failures = _failures(boots[-1])
     earlier = _failures(boots[-2]) if len(boots) > 1 else set()
     # In a race, such as for a port, each boot may lose something else.
     return failures if earlier - failures else failures & {*earlier, *known}
 
 
-def excuse_stalled_boot(
+def excuse_stalled_boot[K: Hashable](
     boot: Mapping[K, TwinRegression],
     waited_s: float,
     following: Collection[K],
@@ -351,7 +351,7 @@ def excuse_stalled_boot(
     }
 
 
-def needs_another_boot(
+def needs_another_boot[K: Hashable](
     boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K] = ()
 ) -> bool:
     """Return whether a failure is not confirmed yet, or the twin spoilt its only boot."""
@@ -362,7 +362,7 @@ def needs_another_boot(
     return len(boots) < MOST_BOOTS and bool(_failures(boots[-1])) and not confirmed
 
 
-def confirm(
+def confirm[K: Hashable](
     boots: Sequence[Mapping[K, TwinRegression]], known: Collection[K] = ()
 ) -> dict[K, TwinRegression]:
     """Return the losses of several boots. A failure that only one of them showed is unproven.

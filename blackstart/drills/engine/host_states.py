@@ -8,7 +8,6 @@ from copy import copy
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import cached_property, partial
-from typing import TypeVar
 from urllib.parse import quote
 
 from blackstart.drills.engine.cluster_baseline import read_cluster_baseline
@@ -64,7 +63,6 @@ from blackstart.runtime.redaction import without_secrets
 FORMAT = 7
 """Formats 1 to 6 lack some fields of the states, which all have defaults."""
 FILE = "host-states.json"
-T = TypeVar("T")
 
 
 class SavedHost(Record):
@@ -466,7 +464,7 @@ class DrillHostStates:
         """Return the state before the fault of each host that could be read."""
         return {name: record.before for name, record in self._records.items() if record.before}
 
-    def _each(self, reads: Mapping[str, Callable[[], T]]) -> dict[str, T | DriverError]:
+    def _each[T](self, reads: Mapping[str, Callable[[], T]]) -> dict[str, T | DriverError]:
         batches = -(-len(reads) // AT_ONCE)
         return dict(gather(reads, workers=AT_ONCE, timeout_s=2 * READ_S * max(batches, 1)))
 

@@ -319,7 +319,7 @@ class FaultBlockLinter:
     def _is_drill(self, node: ast.expr) -> bool:
         try:
             return self._values.evaluate(node) is self.drill
-        except (NotStaticallyEvaluableError, InvalidExpressionError):
+        except NotStaticallyEvaluableError, InvalidExpressionError:
             return False
 
     def _as_drill_call(self, statement: ast.stmt) -> tuple[str, ast.Call] | None:
@@ -410,7 +410,7 @@ class FaultBlockLinter:
             return uses_drill and isinstance(value, ast.GeneratorExp | ast.Lambda | ast.Attribute)
         try:
             called = self._values.evaluate(value.func)
-        except (NotStaticallyEvaluableError, InvalidExpressionError):
+        except NotStaticallyEvaluableError, InvalidExpressionError:
             return False
         if isinstance(called, FunctionType):
             return bool(called.__code__.co_flags & LAZY)

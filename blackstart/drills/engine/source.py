@@ -42,7 +42,7 @@ def parse_source_file(file: str) -> ast.Module | None:
     """Parse a source file and cache the tree, since the file may be edited while drills run."""
     try:
         _parsed_files[file] = ast.parse(Path(file).read_bytes())
-    except (OSError, ValueError, SyntaxError):
+    except OSError, ValueError, SyntaxError:
         _parsed_files[file] = None
     return _parsed_files[file]
 
@@ -185,7 +185,7 @@ class StaticExpressionEvaluator:
         names = [target.id for target in statement.targets if isinstance(target, ast.Name)]
         try:
             known = dict.fromkeys(names, self.evaluate(statement.value))
-        except (NotStaticallyEvaluableError, InvalidExpressionError):
+        except NotStaticallyEvaluableError, InvalidExpressionError:
             known, self.ran = {}, True
         self.mark_names_unknown(statement)
         self.known |= known

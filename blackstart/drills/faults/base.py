@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Annotated, Any, ClassVar, Protocol, TypeVar, runtime_checkable
+from typing import Annotated, Any, ClassVar, Protocol, runtime_checkable
 
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
@@ -391,10 +391,7 @@ class TargetDependentFault(Protocol):
         """Return the variant of the fault that fits its target. Does not raise."""
 
 
-R = TypeVar("R", bound=FaultReverterProtocol)
-
-
-def adapt_to_target(fault: R, site: SiteDrivers) -> R | Fault:
+def adapt_to_target[R: FaultReverterProtocol](fault: R, site: SiteDrivers) -> R | Fault:
     """Return the variant of a fault that fits its target; most faults have only one."""
     return fault.adapt_to_target(site) if isinstance(fault, TargetDependentFault) else fault
 

@@ -83,7 +83,7 @@ class CpuLoadFault(HostFault):
             try:
                 total, first, ours_first, second, ours = self.read(site, USAGE).splitlines()
                 busy, grew = int(total) * _busy_share(first, second), int(ours) > int(ours_first)
-            except (ValueError, ZeroDivisionError):
+            except ValueError, ZeroDivisionError:
                 return FaultConfirmation(False, f"systemd reports no CPU time for {UNIT}")
             if not grew:
                 return FaultConfirmation(False, f"{UNIT} is not using any CPU time")

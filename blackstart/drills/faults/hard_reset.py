@@ -73,7 +73,7 @@ class HardResetFault(RebootFault):
         command = reset_command(plan.state_before["boot_id"])
         try:
             result = site.runner.run(self.target, command, timeout_s=COMMAND_TIMEOUT_S)
-        except (Unreachable, TimedOut):
+        except Unreachable, TimedOut:
             site.runner.forget(self.target)
             return
         if result.exit_code in (1, 2):  # Any other code comes from the broken connection.

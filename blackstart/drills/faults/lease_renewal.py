@@ -218,7 +218,7 @@ class DhcpRenewalFault:
         command = f"{LOOK} && {plan.parameters['command']}"
         try:
             result = site.runner.run(self.target, command, timeout_s=RESTART_TIMEOUT_S)
-        except (Unreachable, TimedOut):
+        except Unreachable, TimedOut:
             return
         if not result.ok:
             raise Rejected(
@@ -393,7 +393,7 @@ class NodeDhcpRenewalFault(DhcpRenewalFault):
         command = f"{LOOK} && {plan.parameters['command']}"
         try:
             output = run_guarded(site, plan, command, "the renewal", timeout_s=RESTART_TIMEOUT_S)
-        except (Unreachable, TimedOut):
+        except Unreachable, TimedOut:
             return
         self._lease_at_injection = parse_lease(site, self.target, output)
 
@@ -405,7 +405,7 @@ class NodeDhcpRenewalFault(DhcpRenewalFault):
             nonlocal answered_at
             try:
                 proof = self._confirm_over_ssh(site, plan)
-            except (Unreachable, TimedOut):
+            except Unreachable, TimedOut:
                 silent_s = site.clock.monotonic() - answered_at
                 if silent_s < LOST_S:
                     raise

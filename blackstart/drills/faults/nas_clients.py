@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
-from typing import TypeVar, get_args
+from typing import get_args
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
@@ -32,7 +32,6 @@ PROBE_S = paced_seconds(3)
 HEALTHY_PROBE_S = paced_seconds(12)
 """The timeout before a fault, which lets a slow host finish an automount."""
 Mounts = Mapping[str, NfsMount]
-T = TypeVar("T")
 
 
 def affected_mounts(inventory: Inventory, plan: FaultPlan) -> tuple[NfsMount, ...]:
@@ -80,7 +79,7 @@ def probe_mounts(site: SiteDrivers, mounts: Mounts) -> dict[str, MountProbeResul
     return gather(calls, workers=AT_ONCE, timeout_s=batches * (PROBE_S + 2 * LOOK_TIMEOUT_S))
 
 
-def _result_or_error(call: Callable[[], T]) -> T | DriverError:
+def _result_or_error[T](call: Callable[[], T]) -> T | DriverError:
     try:
         return call()
     except DriverError as error:

@@ -171,7 +171,7 @@ class RebootFault:
         command = "systemctl reboot --no-block"
         try:
             result = site.runner.run(self.target, command, timeout_s=COMMAND_TIMEOUT_S)
-        except (Unreachable, TimedOut):
+        except Unreachable, TimedOut:
             return
         if not result.ok:
             raise Rejected(f"{self.target}: {command!r} failed: {result.describe_failure()}")

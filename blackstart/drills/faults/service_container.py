@@ -84,7 +84,7 @@ class _ContainerFault(SingleServiceFault):
         output = self.read(site, inspect_command(self.container, template, self.engine))
         try:
             return _ContainerState(*json.loads(output))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise Rejected(
                 f"{self.target}: {self.engine} inspect printed {mask_and_shorten(output, 120)!r}"
             ) from None

@@ -138,7 +138,7 @@ class UpsShutdownFault:
         self._ordered_at = site.clock.monotonic()
         try:
             answer = _run_script(site, self.target, f"start {int(plan.parameters['wake_at'])}")
-        except (Unreachable, TimedOut):  # the shutdown may have ended the login
+        except Unreachable, TimedOut:  # the shutdown may have ended the login
             return
         if "started" not in answer:
             raise Rejected(f"{self.target} was not shut down: {answer.get('refused', 'no answer')}")

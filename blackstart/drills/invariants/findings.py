@@ -9,14 +9,12 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Generic, TypeVar
+from typing import Any, ClassVar
 
 from blackstart.drills.invariants.base import DrillEvidence, Invariant
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import Observed
-
-T = TypeVar("T")
 
 MOST_REASONS = 3
 """The most reasons shown in a judgement's summary; its evidence lists all of them."""
@@ -60,14 +58,14 @@ class TargetFindingCollector:
         """Add a line of evidence that does not affect the verdict."""
         self._seen.append(line)
 
-    def before(self, observed: Observed[T] | None, what: str) -> T | None:
+    def before[T](self, observed: Observed[T] | None, what: str) -> T | None:
         """Return the value of a fact from before the fault, noting it if it is unreadable."""
         value = _value_or_none(observed)
         if value is None:
             self._ill_before.append(_unreadable_message(observed, f"{what} before the fault"))
         return value
 
-    def after(self, observed: Observed[T] | None, what: str) -> T | None:
+    def after[T](self, observed: Observed[T] | None, what: str) -> T | None:
         """Return the value of a fact from after the fault; if unreadable, record it as unproven."""
         value = _value_or_none(observed)
         if value is None:
@@ -105,7 +103,7 @@ def nothing_to_judge(name: str, target: str, reason: str) -> tuple[Judgement, ..
     return (Judgement(name=name, target=target, verdict=verdict, reason=reason),)
 
 
-class PerTargetInvariant(ABC, Generic[T]):
+class PerTargetInvariant[T](ABC):
     """Base class of invariants that give one judgement for each inventory entry of some kind."""
 
     name: str
@@ -172,11 +170,11 @@ def explain_missing_targets(invariant: Invariant, inventory: Inventory, target: 
     return "" if any(item.evidence for item in judged) else "; ".join(it.reason for it in judged)
 
 
-def _value_or_none(observed: Observed[T] | None) -> T | None:
+def _value_or_none[T](observed: Observed[T] | None) -> T | None:
     return observed.value if observed is not None and observed.known else None
 
 
-def _unreadable_message(observed: Observed[T] | None, what: str) -> str:
+def _unreadable_message[T](observed: Observed[T] | None, what: str) -> str:
     if observed is None:
         return f"{what} could not be read: no data was collected"
     return f"{what} could not be read: {observed.error or 'no value'} ({observed.source})"

@@ -53,6 +53,6 @@ def next_chain_link(drills: Path, site: str) -> DrillHashChainLink:
     directory, last = earlier[-1]
     try:
         head = read(directory / FILE_NAME).entries[-1].hash
-    except (JournalError, IndexError):
+    except JournalError, IndexError:
         head = ""
     return DrillHashChainLink(last.number + 1, directory.name, head)

@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from pydantic import TypeAdapter
 
@@ -26,7 +25,6 @@ MIN_DRILLS = 20
 """Fewer drills than this are read directly."""
 READ_ERRORS = (JournalError, ValueError, LookupError, OSError)
 """The errors that reading a damaged drill can raise."""
-T = TypeVar("T")
 
 
 def file_stamp(file: Path | str) -> str:
@@ -49,7 +47,7 @@ def code_stamp(function: Callable[..., object]) -> str:
 
 
 @dataclass(frozen=True)
-class PerDrillResultCache(Generic[T]):
+class PerDrillResultCache[T]:
     """The results of ``compute``, which must depend only on the files of a drill's directory."""
 
     name: str

@@ -82,5 +82,5 @@ def _describe_halt_file(path: Path) -> str | None:
         return format_halt(holder["who"], holder["since"], holder["why"])
     except FileNotFoundError:
         return None
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return "drills are halted (the halt file could not be read)"

@@ -201,7 +201,7 @@ def _parse_entry(line: bytes, prev: str) -> DrillJournalEntry | None:
         ):
             return None
         return DrillJournalEntry(hash=digest, **record)
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         return None
 
 

@@ -74,7 +74,7 @@ class UnfinishedDrillEntry:
         """The error, with a fix, if the drill's journal cannot be opened; otherwise ``None``."""
         try:
             os.close(os.open(self.journal, os.O_RDONLY | os.O_NONBLOCK))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             recover = blackstart_command("recover")
             advice = f"to confirm its undo on the hosts, run: {recover}; if that keeps failing, "
             return JournalError(

@@ -131,5 +131,5 @@ def _describe_holder(path: Path) -> str:
     try:
         holder = json.loads(read_shared(path))
         return format_holder(holder["who"], holder["pid"], holder["since"], holder["why"])
-    except (OSError, ValueError, KeyError, TypeError, OverflowError):
+    except OSError, ValueError, KeyError, TypeError, OverflowError:
         return "another process"

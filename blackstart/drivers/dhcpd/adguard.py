@@ -92,6 +92,6 @@ def _parse_lease_records(text: str) -> list[Mapping[str, Any]]:
         found = json.loads(text or "{}").get("leases") or []
         if not all(isinstance(item["ip"], str) and isinstance(item["mac"], str) for item in found):
             raise ValueError
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         raise Malformed(1, "the file is not a valid AdGuard Home lease file") from None
     return list(found)

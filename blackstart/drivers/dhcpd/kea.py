@@ -45,7 +45,7 @@ def read_kea(path: str, files: DhcpConfigFiles, data: str = DATA) -> DhcpServerC
         return _build_configuration(server, data)
     except json.JSONDecodeError as error:
         raise Malformed(error.lineno, "the Kea configuration is not valid JSON") from None
-    except (AttributeError, KeyError, TypeError, ValueError):
+    except AttributeError, KeyError, TypeError, ValueError:
         raise Malformed(1, "the file is not a valid configuration of Kea's DHCPv4 server") from None
 
 
@@ -184,6 +184,6 @@ def read_kea_leases(text: str) -> tuple[DhcpLease, ...]:
                 ends=float(record["expire"]),
                 state="active" if held else "free",
             )
-        except (AddressValueError, KeyError, ValueError):
+        except AddressValueError, KeyError, ValueError:
             raise Malformed(number, "invalid lease record") from None
     return tuple(found.values())

@@ -10,7 +10,7 @@ import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
@@ -45,8 +45,6 @@ from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.versions import is_version_at_least
 from blackstart.pace import paced
 
-T = TypeVar("T")
-R = TypeVar("R", bound=Record)
 Lines = tuple[str, ...]
 HOST_S = paced(25.0)
 PATHS_S = paced(12.0)
@@ -132,7 +130,7 @@ def parse_facts(host: str, answers: Mapping[str, ScriptSectionOutput]) -> IncusF
     )
 
 
-def parse_records(
+def parse_records[R: Record](
     host: str, answers: Mapping[str, ScriptSectionOutput], section: str, kind: type[R]
 ) -> Observed[tuple[R, ...]]:
     """Parse one section of reduced output into records of the type ``kind``."""
@@ -142,7 +140,7 @@ def parse_records(
     )
 
 
-def _parse_as_fact(
+def _parse_as_fact[T](
     source: str, answer: ScriptSectionOutput, read: Callable[[Lines], T]
 ) -> Observed[T]:
     if answer.error is not None:

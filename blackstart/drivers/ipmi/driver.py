@@ -207,7 +207,7 @@ class IpmiPowerDriver:
             raise self._no_response_error(host, "request", once=request["once"]) from None
         try:
             answer: IpmiResult = json.loads(done.stdout.splitlines()[-1])
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             last = (done.stderr.splitlines() or ["no reason given"])[-1]
             fix = f"check that the BMC supports IPMI 2.0, or remove nodes.{host}.ipmi"
             raise self._rejection(host, f"gave no valid IPMI 2.0 response: {last}", fix) from None

@@ -11,7 +11,7 @@ Pitfalls of this API:
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.drivers.maas import responses
 from blackstart.drivers.maas.api import CALL_S, NO_SUCH_ENDPOINT, MaasApiClient
@@ -67,8 +67,6 @@ IMPORTING = "boot-resources/?op=is_importing"
 SYNC = "maas/?op=get_config&name=boot_images_auto_import"
 FILTERED = frozenset({HELD, NODES, DNS, RACKS, LOG})
 """The requests that MAAS answers completely only for administrators."""
-
-T = TypeVar("T")
 
 
 class MaasDriver:
@@ -221,7 +219,7 @@ class MaasDriver:
         )
 
 
-def _unless_filtered(
+def _unless_filtered[T](
     name: str, administrator: Observed[bool], call: Callable[[], T]
 ) -> Callable[[], T]:
     """Return ``call`` if this user may see its full response, or else a function that raises.

@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import wraps
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from pydantic import ValidationError
 
@@ -33,11 +33,9 @@ from blackstart.model.network.maas_facts import (
 SERIES = ("3.4", "3.5", "3.6", "3.7")
 
 Json = Mapping[str, Any]
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
-def reject_malformed(read: Callable[P, T]) -> Callable[P, T]:
+def reject_malformed[**P, T](read: Callable[P, T]) -> Callable[P, T]:
     """Decorate a parser so that it raises ``Rejected`` for a response that violates the schema."""
 
     @wraps(read)

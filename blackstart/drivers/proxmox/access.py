@@ -15,7 +15,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from posixpath import dirname
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.api import ProxmoxClientProtocol
@@ -45,8 +45,6 @@ ONE_CLUSTER = (
 _UNRESOLVED_NODE = re.compile(r"(?:address lookup for|hostname lookup) '([^']+)'")
 """Matches the error of a standalone node whose name has no address but loopback. A cluster member
 does not look its name up for this request (PVE::API2::Cluster)."""
-
-T = TypeVar("T")
 
 
 def fetch_cluster_status(api: ProxmoxClientProtocol) -> list[Json]:
@@ -94,7 +92,9 @@ def require_privilege(api: ProxmoxClientProtocol, path: str, privilege: str) -> 
         raise Rejected(f"the API token lacks {privilege} on {path}; grant it with: {command}")
 
 
-def request_as_fact(api: ProxmoxClientProtocol, source: str, ask: Callable[[], T]) -> Observed[T]:
+def request_as_fact[T](
+    api: ProxmoxClientProtocol, source: str, ask: Callable[[], T]
+) -> Observed[T]:
     """Call ``ask`` and wrap the result in a fact; a permission error names the fixing command.
 
     A response that violates the vendor's schema becomes the fact's error too.

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import chain, zip_longest
 from pathlib import Path
-from typing import Any, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol
 
 import requests
 from proxmoxer import ProxmoxResource, ResourceException
@@ -379,7 +379,6 @@ def _api_error_message(error: ResourceException) -> str:
     return " ".join(words)
 
 
-T = TypeVar("T")
 _NODES = "nodes/"
 
 
@@ -400,7 +399,7 @@ class CircuitBreaker:
         self._answered = {""}
         self._silent: dict[str, DriverError] = {}
 
-    def wrap_request(self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
+    def wrap_request[T](self, path: str, ask: Callable[[], T]) -> Callable[[], T]:
         """Wrap the request ``ask`` so that it fails at once if its node has already timed out."""
         node = node_in_path(path)
         about_disks = path.startswith((f"{_NODES}{node}/storage", f"{_NODES}{node}/disks/"))

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
@@ -51,8 +51,6 @@ _TARGET = re.compile(
 )
 _IDLE = "(idle,"
 _SID = {"qemu": "vm", "lxc": "ct"}
-
-T = TypeVar("T")
 
 
 class ProxmoxClusterReader:
@@ -160,7 +158,7 @@ class ProxmoxClusterReader:
             return parse_node_storage(
                 node, responses.require_object_list(self._api.get(path, enabled=1), path)
             )
-        except (TimedOut, Unreachable):
+        except TimedOut, Unreachable:
             told = infer_storage_from_cluster(self._get_list(RESOURCES, type="storage"), node)
             if all(store.active is not False for store in told):
                 raise
@@ -180,7 +178,7 @@ class ProxmoxClusterReader:
             raise Rejected(f"{STATUS} lists no nodes")
         return online
 
-    def _from_cluster_status(self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
+    def _from_cluster_status[T](self, read: Callable[[list[Json]], T | None]) -> Observed[T]:
         def fetch_and_parse() -> T:
             value = read(fetch_cluster_status(self._api))
             if value is None:

@@ -15,7 +15,7 @@ import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Literal, Protocol, TypeVar
+from typing import Any, Literal, Protocol
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.proxmox import responses
@@ -39,8 +39,6 @@ RESOURCES = "cluster/resources"
 # The error for a guest that is off or whose agent does not answer (qemu-server, Agent.pm,
 # QMPClient.pm). It is a fact about the guest, not a failed request.
 _AGENT_SILENT = re.compile(r"^500 .*(is not running|'guest-[a-z-]+' failed - got timeout)$")
-
-T = TypeVar("T")
 
 
 class GuestReference(Protocol):
@@ -146,7 +144,9 @@ class ProxmoxGuestReader:
                 raise self._cluster
             return self._cluster
 
-    def _fetch_fact(self, place: GuestLocation, what: str, read: Callable[[Any], T]) -> Observed[T]:
+    def _fetch_fact[T](
+        self, place: GuestLocation, what: str, read: Callable[[Any], T]
+    ) -> Observed[T]:
         path = f"{place.path}/{what}"
         source = f"api GET {path}"
         try:
@@ -218,7 +218,7 @@ def _booted_from_agent(seen: Observed[dict[str, tuple[str, ...]]]) -> Observed[b
     return propagate_unknown(seen)
 
 
-def _derive_fact(seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
+def _derive_fact[T](seen: Observed[Any], read: Callable[[Any], T]) -> Observed[T]:
     if not seen.known:
         return propagate_unknown(seen)
     return Observed(source=seen.source, value=read(seen.value))
@@ -352,6 +352,6 @@ class ProxmoxGuestDriver:
             task = responses.require_object(
                 self._api.get(f"nodes/{parts[1]}/tasks/{upid}/status"), upid
             )
-        except (Unreachable, TimedOut):
+        except Unreachable, TimedOut:
             return None  # the task continues while its node is briefly unreachable
         return str(task.get("exitstatus")) if task.get("status") == "stopped" else None

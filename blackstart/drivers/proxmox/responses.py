@@ -181,7 +181,7 @@ def parse_integer(value: object) -> int | None:
     """Parse an integer that may be given as text or as a float; return ``None`` if invalid."""
     try:
         return None if value is None or isinstance(value, bool) else int(float(str(value)))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from blackstart.drivers.proxmox import responses
 from blackstart.drivers.proxmox.access import (
@@ -42,8 +42,6 @@ RESOURCES = "cluster/resources"
 WORKERS = 4
 GUESTS_S = paced(90.0)
 REST_S = paced(40.0)
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +212,7 @@ def _read_cluster_settings(
     return {"domain": nobody, **facts}
 
 
-def _get_as_fact(api: ProxmoxClientProtocol, path: str, read: Callable[[Any], T]) -> Observed[T]:
+def _get_as_fact[T](api: ProxmoxClientProtocol, path: str, read: Callable[[Any], T]) -> Observed[T]:
     source = f"api GET {path}"
     try:
         answer = api.get(path)

@@ -75,5 +75,5 @@ def read(path: Path) -> KnownHosts:
 def _parse_entry(line: str) -> HostKeyEntry | None:
     try:
         return HostKeyEntry.from_line(line)
-    except (InvalidHostKey, SSHException):
+    except InvalidHostKey, SSHException:
         return None

@@ -67,7 +67,7 @@ class SharedSshConnection:
                     connection,
                     left if fresh else min(left, OPEN_CHANNEL_S * timeout_factor(self.host)),
                 )
-            except (Unreachable, TimedOut):
+            except Unreachable, TimedOut:
                 self.close_in_background(connection)
                 if fresh:
                     raise

@@ -101,7 +101,7 @@ class ShellyOutletDriver(PowerOutletDriver):
                 state = self._get("rpc/Input.GetStatus", id=channel)["state"]
             else:
                 state = self._get("status")["inputs"][channel]["input"]
-        except (Rejected, LookupError, TypeError):
+        except Rejected, LookupError, TypeError:
             return None
         return bool(state) if isinstance(state, int) else None
 

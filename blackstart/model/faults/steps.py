@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
 
 from pydantic import BaseModel, ConfigDict
 
@@ -122,7 +122,6 @@ class FaultStep(HostCommandStep, ABC):
         return False
 
 
-C = TypeVar("C", bound=FaultStep)
 Export = tuple[str, str, str]
 """Path, client and options, as ``exportfs -s`` prints them."""
 
@@ -141,7 +140,7 @@ class SimulatedHostProtocol(Protocol):
     def inventory(self) -> Inventory:
         """The inventory of the host's site."""
 
-    def in_effect(self, kind: type[C]) -> tuple[C, ...]:
+    def in_effect[C: FaultStep](self, kind: type[C]) -> tuple[C, ...]:
         """Return the changes of this class that have not been undone yet."""
 
     def active(self, *names: str) -> bool:

@@ -126,7 +126,7 @@ def _evaluate_match(
         return _ORDERINGS[operator](value, right) if comparable else None  # type: ignore[arg-type]
     try:
         found = _pattern_contains(right, value, sets)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return None
     return negated(found) if operator == "!=" else found if operator in ("==", "in") else None
 

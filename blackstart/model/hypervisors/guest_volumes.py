@@ -169,7 +169,7 @@ def _parse_lxc_settings(text: str) -> list[tuple[str, str]]:
     """Parse a container's raw LXC settings, which the API gives as ``[[KEY, VALUE], ...]``."""
     try:
         return [(key, str(value)) for key, value in literal_eval(text)]
-    except (ValueError, SyntaxError):
+    except ValueError, SyntaxError:
         return []
 
 

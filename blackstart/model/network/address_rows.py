@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import TypeVar
 
 from blackstart.model.hypervisors.guest_ids import has_queryable_hypervisor, missing_agent_hint
 from blackstart.model.hypervisors.guest_network import (
@@ -245,8 +244,6 @@ def _certificate_cells(
 
 # --- The whole address book: all rows, and the records that belong to no declared machine.
 
-T = TypeVar("T")
-
 
 _LINKS = ("static-link", "auto-link")
 """Kinds of reservation that only MAAS's machines, devices, controllers and their BMCs have."""
@@ -315,7 +312,7 @@ class _DhcpAndMaasFacts:
     unread: dict[Topic, dict[str, None]] = field(default_factory=dict)
     causes: dict[str, FindingRootCause] = field(default_factory=dict)
 
-    def items(self, topic: Topic, seen: Observed[tuple[T, ...]]) -> tuple[T, ...]:
+    def items[T](self, topic: Topic, seen: Observed[tuple[T, ...]]) -> tuple[T, ...]:
         """Return an observed list; if it could not be read, record why and return an empty one."""
         if seen.value is None:
             why = f"{seen.source}: {seen.error or NOT_READ}"

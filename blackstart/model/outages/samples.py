@@ -49,7 +49,7 @@ class ProbeSeries(BaseModel):
     asked: int | None = None
     resumed_at: float | None = Field(default=None, exclude_if=lambda at: at is None)
 
-    def resuming(self, earlier: Sequence[ProbeSample]) -> "ProbeSeries":
+    def resuming(self, earlier: Sequence[ProbeSample]) -> ProbeSeries:
         """Return this series as the continuation of samples from before such a reboot."""
         update = {
             "samples": (*earlier, *self.samples),

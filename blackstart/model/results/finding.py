@@ -81,7 +81,7 @@ class FindingOrigin(StrEnum):
     PRECONDITION = "precondition"
 
     @classmethod
-    def from_check_name(cls, check: str) -> "FindingOrigin":
+    def from_check_name(cls, check: str) -> FindingOrigin:
         """Return the origin of a built-in check where only its name is known, as in old files."""
         matches = (origin for origin, names in _CHECK_NAMES.items() if re.fullmatch(names, check))
         return next(matches, cls.CHECK)

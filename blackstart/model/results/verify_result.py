@@ -52,7 +52,7 @@ class ObservedBoot(Record):
         default=None, exclude_if=lambda value: value is None
     )
 
-    def with_accepted(self, keys: Iterable[str]) -> "ObservedBoot":
+    def with_accepted(self, keys: Iterable[str]) -> ObservedBoot:
         """Return this boot with more accepted losses. Its verdict stays."""
         return self.model_copy(update={"accepted": tuple(dict.fromkeys((*self.accepted, *keys)))})
 

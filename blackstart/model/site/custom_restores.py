@@ -47,7 +47,7 @@ class OwnRestore(InventorySection):
     """The time allowed for the whole restore."""
 
     @model_validator(mode="after")
-    def _require_sentinel_or_proof(self) -> "OwnRestore":
+    def _require_sentinel_or_proof(self) -> OwnRestore:
         if self.sentinel is None and self.proof is None:
             raise ValueError(
                 "the restore has nothing to verify it; add `sentinel: /FILE`, a file that must "

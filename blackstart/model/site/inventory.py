@@ -727,7 +727,7 @@ class Inventory(InventorySection):
     _network: SiteNetwork | None = PrivateAttr(default=None)
 
     @model_validator(mode="after")
-    def _default_to_pvesh(self) -> "Inventory":
+    def _default_to_pvesh(self) -> Inventory:
         """Set ``proxmox`` for every site that has Proxmox VE, even without a token."""
         if self.proxmox is None and any(it.api == "proxmox" for it in self.nodes.values()):
             self.__dict__["proxmox"] = ProxmoxAccess()
@@ -749,7 +749,7 @@ class Inventory(InventorySection):
         """What this run's census has observed. It is never read from or written to the file."""
         return self._network or NOTHING_OBSERVED
 
-    def with_observed_network(self, network: SiteNetwork) -> "Inventory":
+    def with_observed_network(self, network: SiteNetwork) -> Inventory:
         """Return a copy that carries these observations to every user of ``address_map``."""
         inventory = self.model_copy()
         inventory.update_observed_network(network)

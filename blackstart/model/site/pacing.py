@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from blackstart.model.outages.subjects import maas_budget_s
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.sections import InventorySection
 
 WAITED = ("budget", "boot_budget", "dead_man", "grace", "restore_budget", "settle", "timeout")
 """The inventory keys that are timeouts, in seconds."""
-T = TypeVar("T")
 
 
 def scale_for_slow_hosts(inventory: Inventory, slowness: float) -> Inventory:
@@ -26,7 +23,7 @@ def scale_for_slow_hosts(inventory: Inventory, slowness: float) -> Inventory:
     return _scale_timeouts(inventory, slowness)
 
 
-def _scale_timeouts(value: T, slowness: float) -> T:
+def _scale_timeouts[T](value: T, slowness: float) -> T:
     if isinstance(value, dict):
         return type(value)((key, _scale_timeouts(item, slowness)) for key, item in value.items())
     if not isinstance(value, InventorySection):

@@ -132,7 +132,7 @@ class FenceAgent(InventorySection):
     """The parameters whose values are secret, such as ``password``."""
 
     @model_validator(mode="after")
-    def _check_option_names(self) -> "FenceAgent":
+    def _check_option_names(self) -> FenceAgent:
         if "action" in self.options or "action" in self.secrets:
             raise ValueError("blackstart chooses the fence agent's action; remove `action`")
         for name in filter(_SECRET_OPTION.search, self.options):
@@ -196,7 +196,7 @@ class PowerSwitch(InventorySection):
     Assistant. It is required with ``commands``, and may be ``[]``."""
 
     @model_validator(mode="after")
-    def _check_kind(self) -> "PowerSwitch":
+    def _check_kind(self) -> PowerSwitch:
         declared = [kind for kind in KINDS if getattr(self, kind) is not None]
         if len(declared) != 1:
             found = " and ".join(declared) or "no kind of switch"

@@ -188,7 +188,7 @@ def _parse_time_of_day(value: object) -> time:
 def _validate_time_zone(text: str) -> str:
     try:
         ZoneInfo(text)
-    except (ZoneInfoNotFoundError, ValueError, OSError):  # `Europe` is a directory
+    except ZoneInfoNotFoundError, ValueError, OSError:  # `Europe` is a directory
         raise ValueError(f"{text!r} is not a time zone; write it as Europe/Berlin or UTC") from None
     return text
 

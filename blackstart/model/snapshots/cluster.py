@@ -99,7 +99,7 @@ class ClusterMember(RecordWithFix):
         """Whether neither its health nor its resources are known."""
         return self.health is ClusterMemberHealth.UNKNOWN and not self.is_unconfirmed
 
-    def as_unconfirmed(self, problem: str, fix: str) -> "ClusterMember":
+    def as_unconfirmed(self, problem: str, fix: str) -> ClusterMember:
         """Return a copy that does not count as healthy. The ``fix`` produces the evidence."""
         update = {
             "health": ClusterMemberHealth.UNKNOWN,
@@ -120,7 +120,7 @@ class ClusterMember(RecordWithFix):
             return True
         return any(fnmatchcase(service, unit) for service in services for unit in self.units)
 
-    def is_same_as(self, other: "ClusterMember") -> bool:
+    def is_same_as(self, other: ClusterMember) -> bool:
         """Return whether two reports about one cluster describe the same member."""
         is_same_instance = self.instance == other.instance
         if self.host and other.host:
@@ -263,7 +263,7 @@ class Cluster(Record):
         """Return whether the members on these hosts have enough votes, if they are healthy."""
         return sum(member.votes for member in self.members if member.host in hosts) >= self.needed
 
-    def is_same_as(self, other: "Cluster") -> bool:
+    def is_same_as(self, other: Cluster) -> bool:
         """Return whether two reports describe the same cluster."""
         if (self.kind, self.name) != (other.kind, other.name):
             return False

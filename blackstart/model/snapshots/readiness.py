@@ -55,7 +55,7 @@ class PveConfigBackup(Record):
     parsed: dict[str, tuple[str, ...]]
 
     @classmethod
-    def none(cls) -> "PveConfigBackup":
+    def none(cls) -> PveConfigBackup:
         """Return the value for a backup directory that was read and contains no archive."""
         return cls(path="", age_s=0.0, files=(), parsed={})
 

@@ -10,14 +10,12 @@ from collections.abc import Callable
 from enum import StrEnum
 from functools import wraps
 from operator import is_, not_
-from typing import Any, Generic, TypeVar, TypeVarTuple
+from typing import Any
 
 from pydantic import VERSION, BaseModel, ConfigDict, Field
 
 from blackstart.model.results.cause import FindingRootCause
 
-T = TypeVar("T")
-Ts = TypeVarTuple("Ts")
 DEFERRED = tuple(map(int, re.findall(r"\d+", VERSION)[:3])) >= (2, 14, 4)
 """Whether records build their schema on first use, which saves a quarter of a second.
 
@@ -51,7 +49,7 @@ class StateReadErrorKind(StrEnum):
     NOT_READ = "not-read"
 
 
-class Observed(Record, Generic[T]):
+class Observed[T](Record):
     """A fact: a value or the error from reading it, with its source (``ssh pve1: cat ...``).
 
     ``because`` names the unreachable endpoint, if that caused the error. It is not saved.
@@ -70,9 +68,6 @@ class Observed(Record, Generic[T]):
         return self.error is None and self.value is not None
 
 
-R = TypeVar("R", bound=Record)
-
-
 def unknown_fact(source: str, why: str | Exception) -> Observed[Any]:
     """Return a fact that could not be read, keeping the root cause of a driver's exception."""
     because = why.cause_for(source) if hasattr(why, "cause_for") else None
@@ -84,12 +79,12 @@ def propagate_unknown(seen: Observed[Any]) -> Observed[Any]:
     return Observed[Any](source=seen.source, error=seen.error, because=seen.because)
 
 
-def unknown_record(kind: type[R], source: str, why: str | Exception) -> R:
+def unknown_record[R: Record](kind: type[R], source: str, why: str | Exception) -> R:
     """Return a record of the given type whose facts are all unknown, with this source and error."""
     return kind(**dict.fromkeys(kind.model_fields, unknown_fact(source, why)))
 
 
-def cache_last_call(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
+def cache_last_call[*Ts, T](function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
     """Cache a function's last result for as long as it is called with the identical records.
 
     Records are immutable but not hashable, so ``functools.cache`` does not work for them.
@@ -100,7 +95,7 @@ def cache_last_call(function: Callable[[*Ts], T]) -> Callable[[*Ts], T]:
     def cached_call(*given: *Ts) -> T:
         nonlocal last
         known = last
-        if known is None or not all(map(is_, given, known[0])):
+        if known is None or not all(map(is_, given, known[0], strict=False)):
             known = last = given, function(*given)
         return known[1]
 

@@ -7,7 +7,6 @@ database's primary may list a dead replica for another minute.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import TypeVar
 
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.subjects import hosts_with_login
@@ -24,7 +23,6 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds import all_kinds
 
-T = TypeVar("T")
 _SEVERITY = [*ClusterMemberHealth]
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
@@ -146,7 +144,7 @@ def _skeleton(known: Cluster) -> Cluster:
     )
 
 
-def _group(items: Iterable[T], is_same: Callable[[T, T], bool]) -> list[list[T]]:
+def _group[T](items: Iterable[T], is_same: Callable[[T, T], bool]) -> list[list[T]]:
     """Return the groups of items that are connected by ``is_same``, keeping their order."""
     every = [*items]
     groups: list[list[int]] = []

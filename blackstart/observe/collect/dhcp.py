@@ -13,7 +13,6 @@ import shlex
 import zlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.dhcpd.conf import DhcpServerConfig, read_configuration
@@ -43,10 +42,8 @@ ROUNDS = 6
 
 _SH = ShellScriptFile(__file__)
 
-T = TypeVar("T")
 
-
-def parse_with_includes(
+def parse_with_includes[T](
     runner: CommandRunner,
     host: str,
     parse: Callable[[DhcpConfigFiles], T],
@@ -183,7 +180,7 @@ def collect_isc_dhcpd(
     )
 
 
-def _file_as_fact(
+def _file_as_fact[T](
     guest: str, answer: ScriptSectionOutput, usual: str, parse: Callable[[Sequence[str]], T]
 ) -> Observed[T]:
     """Parse a file into a fact; the first line of the output is the file's path."""

@@ -7,7 +7,6 @@ import re
 import shlex
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.sections import ShellScriptFile
@@ -18,7 +17,6 @@ from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.site.hosting import running_hosts
 from blackstart.pace import paced
 
-T = TypeVar("T")
 TIMEOUT_S = paced(15.0)
 
 READ_ADDRESSES = "ip -j address show && cut -d' ' -f1 /proc/uptime"
@@ -95,7 +93,7 @@ def parse_lease_losses(output: str, read_at: float) -> tuple[DhcpLeaseLossEvent,
     return tuple(losses)
 
 
-def _read_each(
+def _read_each[T](
     site: SiteDrivers, hosts: Iterable[str], command: str, parse: Callable[[str, float], T]
 ) -> dict[str, T]:
     def read(host: str) -> T:
@@ -103,7 +101,7 @@ def _read_each(
         result = site.runner.run(host, command, timeout_s=TIMEOUT_S)
         try:
             return parse(result.stdout, (sent_at + site.clock.monotonic()) / 2)
-        except (LookupError, TypeError, ValueError):
+        except LookupError, TypeError, ValueError:
             raise Rejected(result.stderr.strip() or "its output is invalid") from None
 
     calls = {host: partial(read, host) for host in hosts}

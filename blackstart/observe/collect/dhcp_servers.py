@@ -12,7 +12,6 @@ import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address
-from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.dhcpd import adguard, kea
@@ -40,7 +39,6 @@ _KEA_DATA = "KEA_DHCP_DATA_DIR="
 _INTERNAL_BRIDGE = re.compile(r"/(libvirt|lxc|lxd|incus|NetworkManager|multipass|waydroid-lxc)/")
 """Matches the arguments of a dnsmasq that another program runs for an internal network."""
 
-T = TypeVar("T")
 
 _SH = ShellScriptFile(__file__)
 
@@ -154,7 +152,7 @@ def _merge_server_facts(servers: Sequence[DhcpFacts]) -> DhcpFacts | None:
     )
 
 
-def _concatenate_facts(facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tuple[T, ...]]:
+def _concatenate_facts[T](facts: Sequence[Observed[tuple[T, ...]]]) -> Observed[tuple[T, ...]]:
     for fact in facts:
         if not fact.known:
             return fact

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv4Network, ip_address
-from typing import TypeVar
 
 from blackstart.drivers.base import DnsResolverProtocol, LocalLinkProtocol
 from blackstart.drivers.names import is_refusal
@@ -17,8 +16,6 @@ from blackstart.model.site.hosting import running_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
-
-T = TypeVar("T")
 
 MAX_ADDRESSES = 4
 MAX_NAMES = 3
@@ -131,7 +128,7 @@ class DhcpOfferTester:
         return NameServerTest(responds=responds, resolved=tuple(resolved))
 
 
-def _run(calls: Mapping[str, Callable[[], T | None]]) -> dict[str, T]:
+def _run[T](calls: Mapping[str, Callable[[], T | None]]) -> dict[str, T]:
     """Run tests in parallel, and return the results of those that had one."""
     results = gather(calls, workers=2 * MAX_ADDRESSES, timeout_s=TIMEOUT_S)
     return {

@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
 
 from blackstart.drivers.base import Clock, CommandRunner
 from blackstart.drivers.timeouts import gather_with_fallbacks, observe
@@ -41,8 +40,6 @@ find . -type f -size +0 ! -path '*/.*' -exec stat -c '%Y %n' {{}} + | sort -n | 
 date +%s"""
 _APCUPSD = 'export PATH="$PATH:/usr/sbin:/sbin"; timeout -k 1 8 apcaccess -p STATUS'
 _NOT_FOUND = 127
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,10 +145,14 @@ class GuardFactsCollector:
         return _run_in_parallel(calls)
 
 
-def _observe_each_host(hosts: Iterable[str], read: Callable[[str], T]) -> Mapping[str, Observed[T]]:
+def _observe_each_host[T](
+    hosts: Iterable[str], read: Callable[[str], T]
+) -> Mapping[str, Observed[T]]:
     return _run_in_parallel({it: partial(observe, f"ssh {it}", partial(read, it)) for it in hosts})
 
 
-def _run_in_parallel(calls: Mapping[str, Callable[[], Observed[T]]]) -> Mapping[str, Observed[T]]:
+def _run_in_parallel[T](
+    calls: Mapping[str, Callable[[], Observed[T]]],
+) -> Mapping[str, Observed[T]]:
     parts = {host: (call, partial(unknown_fact, f"ssh {host}")) for host, call in calls.items()}
     return gather_with_fallbacks(parts, workers=WORKERS, timeout_s=GATHER_S)

@@ -6,7 +6,6 @@ Entries expire, so they enter an inventory only as suggestions for the user to c
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TypeVar
 
 from blackstart.model.hosts.survey import SshDiscoveredGuest
 from blackstart.model.hypervisors.guest_network import nic_macs
@@ -15,16 +14,14 @@ from blackstart.model.network.address_map import MachineAddressIndex, guest_nics
 from blackstart.model.network.site_network import GuestNics, HostNetwork
 from blackstart.observe.discover.hosts import DiscoveredHosts
 
-_Guest = TypeVar("_Guest", DiscoveredGuest, SshDiscoveredGuest)
-
 
 def _networks(hosts: DiscoveredHosts) -> dict[str, HostNetwork]:
     return {host.name: host.seen.network.value for host in hosts.found if host.seen.network.value}
 
 
-def _with_neighbour_addresses(
-    guests: tuple[_Guest, ...], hosts: DiscoveredHosts
-) -> tuple[_Guest, ...]:
+def _with_neighbour_addresses[Guest: (DiscoveredGuest, SshDiscoveredGuest)](
+    guests: tuple[Guest, ...], hosts: DiscoveredHosts
+) -> tuple[Guest, ...]:
     """Add to each guest the IPv4 addresses at which any of the hosts has seen its NICs."""
     macs = [nic_macs(guest.facts.config.value or {}) for guest in guests]
     nics = {mac: GuestNics(macs=(mac,)) for own in macs for mac in own}

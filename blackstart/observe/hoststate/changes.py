@@ -130,7 +130,7 @@ class StateRegression(RecordWithFix):
     external: bool = Field(default=False, exclude=True)
     guest_names: tuple[str, ...] = Field(default=(), exclude=True)
     node: str = Field(default="", exclude=True)
-    inner: "StateRegression | None" = Field(default=None, exclude=True)
+    inner: StateRegression | None = Field(default=None, exclude=True)
 
     @property
     def key(self) -> str:

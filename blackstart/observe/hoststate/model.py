@@ -37,12 +37,12 @@ class StateReadError:
     kind: StateReadErrorKind = StateReadErrorKind.FAILED
 
     @classmethod
-    def unavailable(cls, reason: str) -> "StateReadError":
+    def unavailable(cls, reason: str) -> StateReadError:
         """Return the error for a part that the host cannot provide in any read."""
         return cls(reason, StateReadErrorKind.UNAVAILABLE)
 
     @classmethod
-    def from_report(cls, report: Mapping[str, Any]) -> "StateReadError":
+    def from_report(cls, report: Mapping[str, Any]) -> StateReadError:
         """Return the error that a program has reported as ``failed`` or as ``unavailable``."""
         failure = report.get("failed")
         return cls(failure) if failure else cls.unavailable(report["unavailable"])
@@ -670,7 +670,7 @@ class HostState(Record):
     kubernetes: Observed[KubernetesState] = _NOT_READ
     guests: Observed[tuple[str, ...]] = _NOT_READ
     hypervisor: Observed[HypervisorState] = _NOT_READ
-    guest_states: dict[str, "HostState"] = {}
+    guest_states: dict[str, HostState] = {}
     mounts: Observed[dict[str, MountedFilesystemState]] = _NOT_READ
     network_mounts: Observed[dict[str, NetworkMountState]] = _NOT_READ
     addresses: Observed[dict[str, AddressInterfaceInfo]] = _NOT_READ
@@ -718,7 +718,7 @@ class HostState(Record):
         """Pickle the state as JSON, because pickle cannot name pydantic's generic classes."""
         return _unpickle, (self.model_dump_json(),)
 
-    def with_restarting(self, keys: tuple[str, ...]) -> "HostState":
+    def with_restarting(self, keys: tuple[str, ...]) -> HostState:
         """Return this state with the services marked that kept restarting before it was read."""
         return self.model_copy(update={"restarting": keys})
 

@@ -48,7 +48,7 @@ def parsing() -> Iterator[None]:
     """Convert the errors from an unexpected response, without quoting it."""
     try:
         yield
-    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError:
         raise DriverError("its response is malformed, or comes from another program") from None
 
 

@@ -79,7 +79,7 @@ def memory(query: str) -> tuple[float | None, bool]:
         )
         clauses = re.split(r"\b(?:and|or|unless)\b", re.sub(r"\[[^\]]*\]| offset \w+", "", bare))
         limits = [_age_limit(clause) for clause in clauses if _CLOCK.search(clause)]
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None, False
     window_s += 60 * max(map(int, re.findall(r"_load(1|5|15)\b", bare)), default=0)
     is_idle = re.search(

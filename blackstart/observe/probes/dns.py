@@ -86,7 +86,7 @@ class DnsProbe:
         try:
             async with asyncio.timeout_at(deadline):
                 response = await self._query(name, kind)
-        except (TimeoutError, dns.exception.Timeout):
+        except TimeoutError, dns.exception.Timeout:
             return ProbeResult(False, f"{name}: no answer within {self.timeout_s:g} s")
         except (OSError, dns.exception.DNSException) as error:
             answer = failure_from_error(error)
@@ -123,7 +123,7 @@ class DnsProbe:
         try:
             async with asyncio.timeout_at(deadline):
                 response = await self._query(fresh)
-        except (TimeoutError, OSError, dns.exception.DNSException):
+        except TimeoutError, OSError, dns.exception.DNSException:
             return f"only from its cache: no answer to {fresh}"
         code, asked = response.rcode(), dns.name.from_text(fresh)
         told = all(records.name == asked for records in response.answer[:1])

@@ -131,7 +131,7 @@ class IcmpEchoCodec:
                 return (
                     IcmpMessage(kind, code, ident, sequence) if request == self._request else None
                 )
-        except (IndexError, error):
+        except IndexError, error:
             return None
         return IcmpMessage(kind, code, ident, sequence) if kind == REPLIES[self.version] else None
 
@@ -314,7 +314,7 @@ def find_silent(addresses: Iterable[str], timeout_s: float) -> frozenset[str]:
             if silent:
                 hosts = multiping(silent, count=1, timeout=timeout_s, privileged=is_raw)
                 silent = [host.address for host in hosts if not host.is_alive]
-    except (ProbeBroken, ICMPLibError):
+    except ProbeBroken, ICMPLibError:
         return frozenset()
     return frozenset(silent)
 

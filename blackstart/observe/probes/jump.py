@@ -68,7 +68,7 @@ class FirstWorkingRequest:
         for request in self.requests:
             try:
                 result = request()
-            except (DriverError, ProbeBroken):
+            except DriverError, ProbeBroken:
                 if request is self.requests[-1]:
                     raise
                 continue

@@ -61,5 +61,5 @@ def read_pod_container(runner: CommandRunner, host: str, cgroup: str) -> PodCont
             grace_s=int(container["annotations"].get(_GRACE_PERIOD, 30)),
             is_always_restarted=not _CONTROLLER_LABELS.isdisjoint(pod["labels"]),
         )
-    except (LookupError, TypeError, ValueError):
+    except LookupError, TypeError, ValueError:
         raise Rejected(f"it runs in a pod on {host} that crictl does not list") from None

@@ -132,7 +132,7 @@ def _receive(
         channel.settimeout(POLL_S)
         try:
             data = channel.recv(1 << 16)
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             data = b""
         else:
             if not data:

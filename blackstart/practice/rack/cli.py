@@ -7,7 +7,6 @@ import os
 import sys
 from collections.abc import Callable
 from functools import wraps
-from typing import ParamSpec, TypeVar
 
 import click
 
@@ -18,12 +17,10 @@ from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.topology import MAIN, TOPOLOGIES
 from blackstart.runtime.invocation import blackstart_command, program_command
 
-P = ParamSpec("P")
-R = TypeVar("R")
 PASS_THROUGH = {"ignore_unknown_options": True, "allow_interspersed_args": False}
 
 
-def _reporting_rack_errors(command: Callable[P, R]) -> Callable[P, R]:
+def _reporting_rack_errors[**P, R](command: Callable[P, R]) -> Callable[P, R]:
     """Show a rack's error without a traceback, and exit with its code."""
 
     @wraps(command)

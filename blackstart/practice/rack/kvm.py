@@ -37,7 +37,7 @@ def load_measurement(file: Path) -> float | bool | None:
     try:
         known = json.loads(file.read_text("utf-8"))
         return known["works"] if known["boot"] == _boot_id() else None
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return None
 
 

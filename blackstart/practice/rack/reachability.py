@@ -46,7 +46,7 @@ async def _accepts_connection(address: str, port: int) -> bool:
     try:
         async with asyncio.timeout(TRIED_S):
             _, writer = await asyncio.open_connection(address, port)
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     writer.close()
     return True

@@ -31,7 +31,7 @@ class ProcessIdentity:
         """
         try:
             stat = Path(f"/proc/{pid}/stat").read_text()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return None
         fields = stat.rpartition(")")[2].split()
         return None if fields[0] == "Z" else cls(pid, int(fields[19]))
@@ -107,7 +107,7 @@ def read() -> RunningRackRecord | None:
         fields = json.loads(_record_path().read_text())
         held = fields.pop("controller")
         return RunningRackRecord(**fields, controller=ProcessIdentity(**held) if held else None)
-    except (FileNotFoundError, ValueError, TypeError, KeyError):
+    except FileNotFoundError, ValueError, TypeError, KeyError:
         return None
 
 

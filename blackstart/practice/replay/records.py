@@ -6,7 +6,6 @@ import hashlib
 import os
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from pydantic import ValidationError
 
@@ -17,8 +16,6 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import Record
 from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import Key
-
-R = TypeVar("R", bound=Record)
 
 HEALTHY = "healthy"
 NO_CODE = {"__pycache__", "incidents"}
@@ -176,7 +173,7 @@ class ReplayRecordStore:
             os.fsync(file.fileno())
         part.replace(path)
 
-    def _read(self, path: Path, kind: type[R]) -> R | None:
+    def _read[R: Record](self, path: Path, kind: type[R]) -> R | None:
         if not path.exists():
             return None
         try:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemoryStep
 from blackstart.drills.faults.unit_hold import AllowUnitStartStep
-from blackstart.model.faults.steps import C, Export, FaultStep, UndoStep
+from blackstart.model.faults.steps import Export, FaultStep, UndoStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.clock import SimulatedClock
 
@@ -73,7 +73,7 @@ class SimulatedHost:
         for name in self.units:
             self.start(name)
 
-    def in_effect(self, kind: type[C]) -> tuple[C, ...]:
+    def in_effect[C: FaultStep](self, kind: type[C]) -> tuple[C, ...]:
         """Return the changes of this class that have not been undone."""
         return tuple(it for it in dict.fromkeys(self.pending.values()) if isinstance(it, kind))
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.drivers.base import Clock
 from blackstart.drivers.null_drivers import WHY
@@ -76,7 +76,6 @@ from blackstart.practice.simulation.world import SimulatedSiteState
 
 # --- What guards query. The site is idle and healthy unless a test says otherwise.
 
-T = TypeVar("T")
 GIB = 1 << 30
 DAY_S = 86_400.0
 EVERYWHERE = (IPv4Network("0.0.0.0/0"), IPv6Network("::/0"))
@@ -92,11 +91,11 @@ SOUND = StorageHealth(damage=(), seen=("no md", "no zfs", "no btrfs"))
 CLOSED = "`ssh: none` in the inventory"
 
 
-def observed(value: T) -> Observed[T]:
+def observed[T](value: T) -> Observed[T]:
     return Observed[T](source="simulation", value=value)
 
 
-def unavailable(error: str = "no response") -> Observed[T]:
+def unavailable[T](error: str = "no response") -> Observed[T]:
     return Observed[T](source="simulation", error=error)
 
 
@@ -210,11 +209,11 @@ ANYTHING = Observed[Any]
 """``Observed[Any]``, cached because pydantic is slow to parametrize a generic model."""
 
 
-def _observed(value: T) -> Observed[T]:
+def _observed[T](value: T) -> Observed[T]:
     return ANYTHING(value=value, source="simulation")
 
 
-def _unavailable() -> Observed[T]:
+def _unavailable[T]() -> Observed[T]:
     return ANYTHING(source="simulation", error="no response")
 
 

@@ -49,7 +49,7 @@ class ForecastOperation(Record):
     options: tuple[str, ...] = Field(default=(), exclude=True)
 
     @classmethod
-    def from_operation(cls, act: PlannedOperation) -> "ForecastOperation":
+    def from_operation(cls, act: PlannedOperation) -> ForecastOperation:
         """Build the record for a planned reboot, cold start or upgrade."""
         return cls(fault=act.kind, target=act.node or "")
 

@@ -53,7 +53,7 @@ def predicted_failure(file: Path) -> str:
     """Return the headline of a saved forecast if its verdict is fail, else an empty string."""
     try:
         forecast = SavedPowerForecast.model_validate_json(file.read_bytes()).forecast
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return text.headline(forecast)[1] if forecast.verdict is Verdict.FAIL else ""
 
@@ -63,9 +63,9 @@ def add_forecasts(body: Element, files: Iterable[Path]) -> None:
     for file in files:
         try:
             saved = SavedPowerForecast.model_validate_json(file.read_bytes())
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
-        except (OSError, ValueError):
+        except OSError, ValueError:
             problem = f"power failure on {file.stem}: {file} cannot be read"
             web.headline(body, "h2", "unproven", problem)
         else:

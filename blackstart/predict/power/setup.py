@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
@@ -36,7 +36,6 @@ from blackstart.predict.power.topology import (
 from blackstart.runtime.invocation import blackstart_command
 
 Hosts = Mapping[str, HostBootFacts]
-T = TypeVar("T")
 NUT_DEFAULTS_S = {
     "POLLFREQ": 5,
     "POLLFREQALERT": 5,
@@ -256,7 +255,7 @@ def _why_ups_unread(site: SiteUpsUnits, label: str) -> FindingRootCause | None:
     return FindingRootCause(f"ups/{label}", problem, fix)
 
 
-def _with_cause(fact: Observed[T], cause: FindingRootCause | None) -> Observed[T]:
+def _with_cause[T](fact: Observed[T], cause: FindingRootCause | None) -> Observed[T]:
     """Return the fact with ``cause`` attached as the reason to report, if its value is unknown."""
     return fact if fact.known or cause is None else fact.model_copy(update={"because": cause})
 

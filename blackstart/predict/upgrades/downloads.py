@@ -17,7 +17,7 @@ from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from typing import BinaryIO, TypeVar
+from typing import BinaryIO
 from urllib.parse import urljoin, urlsplit
 
 import requests
@@ -55,7 +55,6 @@ NOT_FOUND = (404, 410)
 LOGIN_WANTED = (401, 403)
 _REDIRECTS = (301, 302, 303, 307, 308)
 _TRANSIENT = (408, 500, 502, 503, 504)
-T = TypeVar("T")
 
 
 class HttpError(Rejected):
@@ -170,7 +169,7 @@ def _iter_body(response: requests.Response, most: int) -> Iterator[bytes]:
     while True:
         try:
             chunk = response.raw.read1(CHUNK, decode_content=False)
-        except (OSError, urllib3.exceptions.HTTPError):
+        except OSError, urllib3.exceptions.HTTPError:
             raise Unreachable(f"{name}: the download stopped after {size} bytes") from None
         if not chunk:
             return
@@ -208,7 +207,7 @@ def save_verified_body(response: requests.Response, file: BinaryIO, size: int, d
         raise
 
 
-def with_retries(call: Callable[[], T]) -> T:
+def with_retries[T](call: Callable[[], T]) -> T:
     """Call a function, and retry after transient errors: broken connections and server errors."""
 
     def is_transient(error: BaseException) -> bool:
@@ -335,7 +334,7 @@ def _netrc_login(url: str) -> str | None:
     """Return the .netrc credentials for an https server; the ``default`` entry is never used."""
     try:
         entry = netrc.netrc(os.environ.get("NETRC")).hosts.get(urlsplit(url).hostname or "")
-    except (OSError, ValueError, netrc.NetrcParseError):
+    except OSError, ValueError, netrc.NetrcParseError:
         return None
     if entry is None or not url.startswith("https:") or urlsplit(url).hostname == "default":
         return None

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import BinaryIO, NamedTuple, TypeVar
+from typing import BinaryIO, NamedTuple
 from urllib.parse import urlencode, urlsplit
 
 import requests
@@ -58,7 +58,6 @@ _REFERENCE = re.compile(
 )
 _PARAMETER = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]+))')
 _DEFAULT_VARIANTS = {"amd64": "v1", "arm64": "v8", "arm": "v7"}
-T = TypeVar("T")
 
 
 # --- Image references, and where Docker looks for them.
@@ -242,7 +241,7 @@ class OciRegistryClient:
         parsed.media_type = parsed.media_type or headers.get("Content-Type", "").partition(";")[0]
         return body, parsed
 
-    def _request_with_login(
+    def _request_with_login[T](
         self, path: str, read: Callable[[requests.Response], T], method: str = "GET"
     ) -> T:
         """Send a request, logging in if the registry demands it, also when a token expires."""
@@ -306,7 +305,7 @@ def _docker_login_header(host: str) -> dict[str, str]:
             if name.rpartition("://")[2].partition("/")[0] == host and entry.get("auth"):
                 user, _, password = b64decode(entry["auth"]).decode().partition(":")
                 return {"Authorization": basic_login(user, password)}
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         pass
     return {}
 

@@ -90,7 +90,7 @@ def results_in(directory: Path) -> list[dict[str, Any]]:
 def _read_result_file(path: Path) -> dict[str, Any]:
     try:
         return dict(json.loads(path.read_bytes()))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         began = round(path.stat().st_mtime * 1000)
         why = {"message": "the result file is damaged: the disk was full, or pytest was killed"}
         return {"uuid": path.name, "name": path.stem, "start": began, "statusDetails": why}

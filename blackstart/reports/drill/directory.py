@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from itertools import dropwhile
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -45,7 +45,6 @@ TIMELINE, RECOVERY = "timeline", "recovery"
 NO_PICTURES = "no-pictures.txt"
 """The file that explains why a drill has no charts."""
 
-T = TypeVar("T")
 
 _SERIES = TypeAdapter(tuple[ProbeSeries, ...])
 _SUBJECTS = TypeAdapter(tuple[ProbeTargetTreeNode, ...])
@@ -205,7 +204,7 @@ def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:
     try:
         begin = read(directory / FILE_NAME).entries[0]
         return _SUBJECTS.validate_python(begin.data.get("subjects", []))
-    except (JournalError, IndexError, ValidationError):
+    except JournalError, IndexError, ValidationError:
         return ()
 
 
@@ -239,7 +238,7 @@ def _parse_series(content: bytes) -> tuple[ProbeSeries, ...]:
     return _SERIES.validate_json(content)
 
 
-def _load_json_file(path: Path, parse: Callable[[bytes], T], unreadable: list[str]) -> T | None:
+def _load_json_file[T](path: Path, parse: Callable[[bytes], T], unreadable: list[str]) -> T | None:
     if not path.exists():
         return None
     try:

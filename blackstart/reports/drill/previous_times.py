@@ -314,7 +314,7 @@ def _read_guest_configuration(directory: Path) -> tuple[dict[str, str], dict[str
             for name, config in configs.items()
             if config is not None
         }
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         return {}, {}
     return {name: str(node) for name, node in nodes.items() if node}, settings
 
@@ -363,5 +363,5 @@ def _read_summary(file: Path) -> DrillSummary | None:
     """Read a ``summary.json``; return ``None`` if it is unreadable."""
     try:
         return DrillSummary.model_validate_json(file.read_bytes())
-    except (OSError, ValidationError):
+    except OSError, ValidationError:
         return None

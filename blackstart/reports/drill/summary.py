@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from operator import not_
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import (
     BaseModel,
@@ -71,7 +71,6 @@ from blackstart.reports.drill.recovery_times import (
 from blackstart.runtime.permissions import write_private
 
 FILE_NAME = "summary.json"
-T = TypeVar("T", Forecast, ForecastScore, RebootTimes)
 
 
 class SummaryRecord(BaseModel):
@@ -292,7 +291,7 @@ def stored_summary(directory: Path) -> DrillSummary:
     """
     try:
         return _migrated(DrillSummary.model_validate_json((directory / FILE_NAME).read_bytes()))
-    except (FileNotFoundError, ValidationError):
+    except FileNotFoundError, ValidationError:
         return summarise(directory)
 
 
@@ -416,7 +415,9 @@ def _without_budget_verdict(guest: GuestRecovery) -> GuestRecovery:
     )
 
 
-def _validate_or_none(kind: type[T], data: dict[str, Any]) -> T | None:
+def _validate_or_none[T: (Forecast, ForecastScore, RebootTimes)](
+    kind: type[T], data: dict[str, Any]
+) -> T | None:
     """Validate journal data as a model; ``None`` if it is missing or from another version."""
     try:
         return kind.model_validate(data)

@@ -136,7 +136,7 @@ def _summary_matches(stored: bytes | None, summary: DrillSummary) -> bool:
         return _summary_without_wording(stored or b"") == _summary_without_wording(
             _serialise_summary(summary)
         )
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return False
 
 

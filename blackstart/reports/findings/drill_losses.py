@@ -30,7 +30,7 @@ def stored_states(drills: Path, drill: str, host: str) -> tuple[HostState | None
         states = {
             when: HostState.model_validate(own) for when, own in stored["hosts"][host].items()
         }
-    except (OSError, ValueError, LookupError, TypeError, AttributeError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError:
         return None, None
     return states.get("before"), states.get("after")
 

@@ -84,7 +84,7 @@ def read_summary(directory: Path) -> DrillSummary | None:
     """Return a drill's summary, or ``None`` if the drill is missing or damaged."""
     try:
         return stored_summary(directory)
-    except (JournalError, ValueError, LookupError, OSError):
+    except JournalError, ValueError, LookupError, OSError:
         return None
 
 
@@ -240,7 +240,7 @@ def _plan_digest(summary: DrillSummary, directory: Path) -> str:
     try:
         entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)
         plans = [PLAN.validate_python(entry.data["plan"]) for entry in entries]
-    except (JournalError, ValueError, LookupError):
+    except JournalError, ValueError, LookupError:
         return ""
     faults = [
         (

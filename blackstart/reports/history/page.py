@@ -374,7 +374,7 @@ def _root_cause_of(site: StoredSiteStatus, attempt: DrillHistoryEntry) -> str:
     try:
         recorded = read_directory(drill_directory(site.drills, attempt.drill))
         summary = summary_of(recorded)
-    except (JournalError, OSError, ValueError, LookupError):
+    except JournalError, OSError, ValueError, LookupError:
         return attempt.reason
     is_amended = summary.verdict is not attempt.verdict  # by later evidence
     return attempt.reason if is_amended else explain_verdict(recorded, summary)

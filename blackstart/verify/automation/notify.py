@@ -124,7 +124,7 @@ def _describe_ending_consents(
     try:
         schedule = read_schedule(systemd.unit_files(unit_name(name))[0]) if name else None
         ending = [*find_ending_consents(inventory, consents, schedule, 2)]
-    except (UsageError, Unproven):
+    except UsageError, Unproven:
         ending = [*find_ending_consents(inventory, consents, None, 0)]
     return [with_absolute_paths(warning.text) for warning in ending]
 

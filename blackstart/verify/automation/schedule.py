@@ -125,7 +125,7 @@ def next_drill_time(schedule: DrillSchedule, after: datetime | None = None) -> d
         while pause := schedule.pause_on(due.astimezone().date()):
             end = datetime.combine(pause.last, time(23, 59, 59)).astimezone()
             due = systemd.next_elapse(schedule.calendar, end)
-    except (UsageError, ValueError, OverflowError):
+    except UsageError, ValueError, OverflowError:
         return None
     return due
 

@@ -75,7 +75,7 @@ def delete_outcome(schedule: DrillSchedule) -> None:
 def _read_last_run(schedule: DrillSchedule) -> _LastScheduledRun | None:
     try:
         return _LastScheduledRun.model_validate_json(_result_file(schedule).read_bytes())
-    except (OSError, ValidationError):
+    except OSError, ValidationError:
         return None
 
 

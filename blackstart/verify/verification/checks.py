@@ -268,7 +268,7 @@ def _precondition_options(planned: PlannedOperation | None, scratch: str) -> lis
 def _read_preconditions(scratch: str) -> Problems:
     try:
         return PROBLEMS.validate_json(Path(scratch, _PROBLEMS_FILE).read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return NOT_EVALUATED
 
 
@@ -315,7 +315,7 @@ def _run_pytest(
 def _read_forecast(file: Path) -> ExplainedForecast:
     try:
         return ExplainedForecast.model_validate_json(file.read_bytes())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ExplainedForecast(error="the checks ran but wrote no forecast of the recovery")
 
 

@@ -111,7 +111,7 @@ def read_boot(runner: CommandRunner, host: str) -> CurrentBoot:
     try:
         boot, age_s, user, *state = _run(runner, host, boot=_SH("boot"))["boot"]
         at = datetime.now(UTC) - timedelta(seconds=int(age_s))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise DriverError(f"{host}: its boot id cannot be read") from None
     return CurrentBoot(boot, at, user == "0", state == ["stopping"])
 

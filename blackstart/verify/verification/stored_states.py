@@ -92,7 +92,7 @@ class PreRebootBaseline(Record):
         """Return whether the reboot was judged, and nothing is missing any more."""
         return self.missing == ()
 
-    def without_confirmation(self) -> "PreRebootBaseline":
+    def without_confirmation(self) -> PreRebootBaseline:
         """Return this state as it is kept only for what is missing."""
         return self.model_copy(update={"confirm_at": None, "returned": ()})
 
@@ -175,7 +175,7 @@ class StoredHostRecord(Record):
         """Return the planned reboot, unless it has expired."""
         return self.planned if self.planned and now - self.planned.at < PLAN_LASTS else None
 
-    def in_boot(self, boot_id: str) -> "StoredHostRecord":
+    def in_boot(self, boot_id: str) -> StoredHostRecord:
         """Return this record for a boot. In a new one, the latest state becomes a baseline."""
         if self.latest is None or self.latest.boot_id == boot_id:
             return self

@@ -54,7 +54,7 @@ def _changed(before: dict[str, dict[str, object]]) -> Iterator[str]:
     """Names that stand for something else now; a module may have been imported anew."""
     for module, names in before.items():
         now = vars(sys.modules[module]) if module in sys.modules else {}
-        if all(map(operator.is_, now.values(), names.values())):
+        if all(map(operator.is_, now.values(), names.values(), strict=False)):
             continue
         for name, value in names.items():
             if now.get(name, value) is not value and not isinstance(value, ModuleType):

@@ -210,7 +210,7 @@ class Machine:
         try:
             child = children.read_text().split()[0]
             name = Path(f"/proc/{child}/comm").read_text().strip()
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
         return child if name == "systemd" else None
 

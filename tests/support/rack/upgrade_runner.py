@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
@@ -36,7 +36,6 @@ REPLICATED_S = 20.0
 """Until the other node of the rack knows that a copy is gone."""
 Due = Mapping[str, Sequence[str]]
 """Names of cases by guest."""
-T = TypeVar("T")
 
 STEPS: Mapping[str, tuple[str, ...]] = {
     "fetching": (),
@@ -86,7 +85,7 @@ find /tmp /var/tmp -mindepth 1 -maxdepth 1 ! -name 'systemd-private-*' ! -name '
 """What a rehearsal may have left on a host."""
 
 
-def side_by_side(work: Callable[[str], T], names: Iterable[str]) -> dict[str, T]:
+def side_by_side[T](work: Callable[[str], T], names: Iterable[str]) -> dict[str, T]:
     """The result for each name."""
     names = list(names)
     with ThreadPoolExecutor(len(names)) as pool:

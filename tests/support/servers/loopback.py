@@ -186,7 +186,7 @@ class DnsForwarder(DnsServer):
                 )
             answer.answer = list(self._cache[name].answer)
             answer.set_rcode(self._cache[name].rcode())
-        except (OSError, dns.exception.DNSException):
+        except OSError, dns.exception.DNSException:
             answer.set_rcode(dns.rcode.SERVFAIL)
         assert self._transport is not None
         self._transport.sendto(answer.to_wire(), addr)

@@ -93,7 +93,7 @@ class Sshd:
 def _children(pid: int) -> list[int]:
     try:
         return [int(it) for it in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []
 
 

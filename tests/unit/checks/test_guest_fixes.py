@@ -250,7 +250,7 @@ def test_only_these_checks_repair_a_hypervisor_or_kubernetes():
             except Found as error:
                 if label_of(error.fix) == "fix" and kinds & set(error.fix.data.kinds):
                     repairing.add(name)
-            except (BlackstartError, KeyError):  # the case needs fixtures of its own tests
+            except BlackstartError, KeyError:  # the case needs fixtures of its own tests
                 continue
     assert repairing == {
         EFI_CHECK,

@@ -256,7 +256,6 @@ def reported(pytester: pytest.Pytester, body: str) -> pytest.RunResult:
 
 @pytest.mark.extended
 def test_our_own_errors_need_no_source_to_be_told(pytester: pytest.Pytester) -> None:
-    """CPython 3.11 fails to parse it while another thread formats a traceback, as paramiko's do."""
     body = """ast.parse = broken
     raise Unproven("not read") from ValueError("why")"""
     result = reported(pytester, body)

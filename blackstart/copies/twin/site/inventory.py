@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import date
 from ipaddress import ip_address
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from blackstart.copies.twin.site.lans import Ip
@@ -30,10 +30,9 @@ KEPT_AS_IS = frozenset(
 """The keys that are copied. Any key that is neither here nor derived gets its default, so that a
 new way to contact something real is left out until someone decides otherwise."""
 _CONSENT = Consent(until=date.max, reason="it is a twin")
-P = TypeVar("P", bound=InventorySection)
 
 
-def _with(part: P, **changes: Any) -> P:
+def _with[P: InventorySection](part: P, **changes: Any) -> P:
     return part.model_copy(update=changes)
 
 
@@ -132,10 +131,9 @@ def _node(real: Inventory, survey: TwinCandidates, name: str) -> Node:
     return _with(node, address=address, ssh=login, **hardware)
 
 
-M = TypeVar("M", Node, Guest)
-
-
-def _consenting(twin: Inventory, survey: TwinCandidates, name: str, machine: M) -> M:
+def _consenting[M: (Node, Guest)](
+    twin: Inventory, survey: TwinCandidates, name: str, machine: M
+) -> M:
     def fits(fault: str) -> bool:
         row = faults()[fault]
         if row.beside or row.needs_internet or not row.has_drill:  # these need the real site

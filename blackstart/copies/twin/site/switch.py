@@ -148,7 +148,7 @@ class VirtualSwitch:
                         self._read(key.data)
                     except BlockingIOError:
                         continue
-                    except (OSError, EOFError):  # QEMU has ended
+                    except OSError, EOFError:  # QEMU has ended
                         selector.unregister(key.fd)
                 for port in self._nics:
                     self._flush(port)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from paramiko import SSHException
 
@@ -30,7 +30,6 @@ LONGEST_PAUSE_S = PROMPT_S / 2
 """The longest pause between polls, so that a prompt is still noticed in time."""
 PIECE_BYTES = 8 << 20
 _RECEIVED = b"blackstart: received"
-T = TypeVar("T")
 
 
 class StreamingCommandRunner(CommandRunner, Protocol):
@@ -132,7 +131,7 @@ class TwinSshSession:
             fix="raise `rehearse: upgrade_budget` in the inventory",
         )
 
-    def _retry(self, call: Callable[[], T]) -> T:
+    def _retry[T](self, call: Callable[[], T]) -> T:
         deadline = time.monotonic() + SILENCE_S
         while not self.has_stopped():
             try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterable
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, SerializeAsAny
 
@@ -23,7 +23,6 @@ PAUSE_S = paced_seconds(30)
 STABLE_S = 4
 """Seconds after a start until it counts; a program that fails at once is "running" at first."""
 _SH = ShellScriptFile(__file__)
-U = TypeVar("U", bound=UndoStep)
 
 
 class RestoreServiceStep(UndoStep):
@@ -112,6 +111,6 @@ def unwrap(action: UndoStep) -> UndoStep:
     return action.step if isinstance(action, RestoreServiceStep) else action
 
 
-def find_step(actions: Iterable[UndoStep], kind: type[U]) -> U:
+def find_step[U: UndoStep](actions: Iterable[UndoStep], kind: type[U]) -> U:
     """Return the first step of this kind that the actions run."""
     return next(step for step in map(unwrap, actions) if isinstance(step, kind))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.options import DrillOptions
@@ -15,8 +15,6 @@ from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.read import read_with_peers
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +38,7 @@ class SafetyGuardContext:
         """Return the input for a follow-up fault, which reuses the reads for the first fault."""
         return replace(self, plan=plan, is_follow_up=True)
 
-    def read_hosts(
+    def read_hosts[T](
         self, guard: str, read: Callable[[Iterable[str]], Mapping[str, T]], hosts: Sequence[str]
     ) -> dict[str, T]:
         """Read these hosts for a guard. A follow-up fault reads only those that are new."""

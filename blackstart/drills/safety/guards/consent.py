@@ -71,7 +71,7 @@ def _last_entry_time(directory: Path) -> float:
     try:
         lines = journal.read_bytes() if journal.is_file() else b""
         return float(json.loads(lines.rstrip(b"\n").rpartition(b"\n")[2])["wall"])
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return 0.0
 
 

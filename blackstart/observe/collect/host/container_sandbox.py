@@ -139,7 +139,7 @@ class Daemon:
     def _read_bundle(self, *, is_podman: bool) -> str:
         """Read the container's name and configuration, and return the id of its first process."""
         words = read_words(f"{self.monitor}/cmdline")
-        options, root = dict(zip(words, words[1:])), f"{self.monitor}/root"  # noqa: B905, RUF007
+        options, root = dict(zip(words, words[1:])), f"{self.monitor}/root"
         if is_podman:
             self.spec = json.loads(read(f"{root}{options['-b']}/config.json"))
             if self.spec.get("annotations", {}).get("io.container.manager") != "libpod":

@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from ipaddress import ip_network
 from pathlib import PurePosixPath
-from typing import TypeVar
 
 from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.hosts.manual_changes import UnsavedSetting
@@ -75,7 +74,6 @@ _POLICY_ROUTERS = re.compile(
     r"|firezone|shorewall|connman|cloud-setup|ec2net|policy-routes|google-guest|keepalived"
 )
 """Matches the units and containers that add policy routes from their own settings."""
-T = TypeVar("T")
 _SH = ShellScriptFile(__file__)
 _HOOKS = _SH("hooks", READ=" ".join(_READ), EXECUTED=" ".join(_EXECUTED))
 HOOKS = shell_section(
@@ -256,7 +254,7 @@ def not_restored_at_boot(
     return without_restored(reader, found, _applies_setting)
 
 
-def without_restored(
+def without_restored[T](
     reader: FactParser,
     found: Observed[tuple[T, ...]],
     is_restored: Callable[[T, BootSettingSources], bool],

@@ -189,7 +189,7 @@ def _parse_boot_id(lines: Lines) -> str:
 def _parse_uptime(lines: Lines) -> float:
     try:
         return float(lines[0].split()[0])
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         raise UnexpectedOutputError.quoting(repr(lines)) from None
 
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from typing import Any, Literal, NoReturn, TypeVar
+from typing import Any, Literal, NoReturn
 
 from blackstart.drivers.sections import NO_RIGHT, ScriptSection, ScriptSectionOutput
 from blackstart.drivers.timeouts import observe
@@ -126,8 +126,6 @@ def _parse_available_files(lines: Sequence[str]) -> Mapping[str, Rows]:
 
 # --- Subjects, and turning their output into facts
 
-T = TypeVar("T")
-P = TypeVar("P")
 Lines = tuple[str, ...]
 Files = Mapping[str, Rows]
 _NO_SYSTEMD = re.compile(
@@ -174,7 +172,7 @@ class FactParser:
             self.fact("files", _parse_available_files) if "files" in self._sources else None
         )
 
-    def fact(self, section: str, parse: Callable[[Lines], T]) -> Observed[T]:
+    def fact[T](self, section: str, parse: Callable[[Lines], T]) -> Observed[T]:
         """Parse one section's output into a fact, using the parser ``parse``."""
         source = f"ssh {self._host}: {self._sources[section]}"
         answer = self._answers[section]
@@ -199,11 +197,11 @@ class FactParser:
             None if self._is_root or not _NO_RIGHT.search(error) else needs_root_cause(self._host)
         )
 
-    def fact_from_file(self, path: str, parse: Callable[[Rows], T]) -> Observed[T]:
+    def fact_from_file[T](self, path: str, parse: Callable[[Rows], T]) -> Observed[T]:
         """Derive a fact from one file; a missing file is treated as empty."""
         return self.fact_from_files(path, lambda found: parse(found.get(path, ())))
 
-    def fact_from_files(self, named: str, parse: Callable[[Files], T]) -> Observed[T]:
+    def fact_from_files[T](self, named: str, parse: Callable[[Files], T]) -> Observed[T]:
         """Parse a fact from several files; the fact is unknown if a needed file is unreadable.
 
         A file is needed if ``parse`` reads it, or if its path begins with ``named`` (which includes
@@ -245,7 +243,7 @@ class HostFactTopic:
     more_files: str = ""
 
 
-def derive_fact(whole: Observed[T], part: Callable[[T], P]) -> Observed[P]:
+def derive_fact[T, P](whole: Observed[T], part: Callable[[T], P]) -> Observed[P]:
     """Derive a fact from another one; the result is unknown if that one is."""
     if whole.value is None:
         return propagate_unknown(whole)

@@ -6,7 +6,6 @@ import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import (
@@ -21,7 +20,6 @@ from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed
 from blackstart.pace import suggested_slowness, timeout_factor
 
-T = TypeVar("T")
 _TIMEOUT = re.compile(r"no answer within \d+ s")
 FIX = (
     "run the command again when the host is less busy, or raise every timeout with the "
@@ -54,7 +52,7 @@ def run_with_retry(
     return answers
 
 
-def explain_timeout(fact: Observed[T], subject: str = "") -> Observed[T]:
+def explain_timeout[T](fact: Observed[T], subject: str = "") -> Observed[T]:
     """Return the fact with a timeout recorded as its cause, if that is why it is unknown.
 
     Findings whose causes have the same ``subject`` are reported together.

@@ -382,7 +382,7 @@ def read_shutdowns(lines: Lines) -> tuple[float, ...]:
     for entry in map(json.loads, filter(None, lines)):
         try:
             boot, at_us = str(entry["_BOOT_ID"]), int(entry["__MONOTONIC_TIMESTAMP"])
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise UnexpectedOutputError.quoting(str(entry)) from None
         if entry.get("MESSAGE_ID") == _SHUTDOWN_BEGUN:
             begun[boot] = at_us

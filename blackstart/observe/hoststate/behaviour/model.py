@@ -233,7 +233,7 @@ class ServiceBehaviour(Record):
         accounts = (own for program in self.processes.values() for own in program.accounts.values())
         return {name: number for groups in accounts for name, number in groups.items()}
 
-    def is_same_run(self, other: "ServiceBehaviour") -> bool:
+    def is_same_run(self, other: ServiceBehaviour) -> bool:
         """Return whether two reads in one boot saw the same start of the service."""
         return abs(self.start - other.start) < 1
 

@@ -17,7 +17,7 @@ def to_ppm(image: bytes) -> bytes:
     try:
         width, height, depth, colour, interlace = struct.unpack_from(">IIBBxxB", image, 16)
         data = zlib.decompress(_image_data(image))
-    except (struct.error, zlib.error):
+    except struct.error, zlib.error:
         return image
     channels = _CHANNELS.get(colour, 0)
     stride = 1 + width * channels

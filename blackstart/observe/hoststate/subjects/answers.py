@@ -69,7 +69,7 @@ def _read_certificate(der: bytes) -> ServerCertificate | None:
             if isinstance(extension.value, x509.SubjectAlternativeName)
             for name in extension.value
         ]
-    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+    except ValueError, x509.InvalidVersion, x509.DuplicateExtension:
         return None
     common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
     names = alternative or [str(it.value) for it in common]

@@ -125,7 +125,7 @@ def serving_status(
     try:
         address = str(ip_address(host.strip("[]"))), int(port)
         server = StatusServer(address, inventory_file, host_names)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         example = "write an IP address and a port, such as 127.0.0.1:8080"
         raise UsageError(f"--listen {listen!r}: {example}") from None
     except OSError as error:

@@ -71,7 +71,7 @@ def installed_directory(site: str) -> Path | None:
     """Return the working directory of a site's watch service, or ``None`` if there is none."""
     try:
         lines = systemd.unit_files(watch_unit(site))[0].read_text("utf-8").splitlines()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return None
     values = (it.removeprefix(_DIRECTORY_KEY) for it in lines if it.startswith(_DIRECTORY_KEY))
     return next((Path(it.replace("%%", "%")) for it in values), None)

@@ -179,7 +179,7 @@ class DebianHost:
         processes = self.cgroup / f"{self._boots}/payload/init.scope/cgroup.procs"
         try:
             return processes.read_text().split()[0]
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
 
     def _has_booted(self) -> bool:

@@ -91,7 +91,7 @@ def boot_sectors(qemu, monkeypatch):  # noqa: F811
 def open_files(pid, directory):
     try:
         links = [str(it.readlink()) for it in Path(f"/proc/{pid}/fd").iterdir()]
-    except (FileNotFoundError, ProcessLookupError, PermissionError):  # it has ended
+    except FileNotFoundError, ProcessLookupError, PermissionError:  # it has ended
         return []
     return [it for it in links if it.startswith(str(directory)) and it.endswith("(deleted)")]
 

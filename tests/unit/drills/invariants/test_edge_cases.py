@@ -117,7 +117,7 @@ def test_maas_check_fails_with_the_last_error_when_maas_stays_down(
 def test_redundant_group_fails_only_if_certainly_down_for_longer_than_its_grace_period(
     box, far, verdict, reason
 ):
-    found = never.judged(never.evidence(*map(series, never.MEMBERS, (box, far))))
+    found = never.judged(never.evidence(*map(series, never.MEMBERS, (box, far), strict=True)))
     assert (found.verdict, found.reason) == (verdict, Ending(reason))
 
 

@@ -76,7 +76,7 @@ def gone(pid: int) -> bool:
     """Whether a process has ended, be it that nobody has reaped it yet (proc_pid_stat(5))."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("Z")
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return True
 
 

@@ -232,7 +232,7 @@ def gone(pid: str) -> bool:
     while time.monotonic() < deadline:
         try:
             stat = Path(f"/proc/{pid}/stat").read_text()
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return True
         if stat.rpartition(")")[2].split()[0] == "Z":
             return True

@@ -135,4 +135,4 @@ def libvirt_screen(host: HypervisorProbeContext, name: str) -> bytes:
         if host.is_active(*_DAEMONS):
             path = f"/proc/{os.getpid()}/fd/{memory.fileno()}"
             host.output(*host.virsh, "screenshot", f"--domain={name}", f"--file={path}")
-        return memory.read()
+        return bytes(memory.read())
