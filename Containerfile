@@ -1,8 +1,8 @@
 # Runs the nightly watch by default, and other commands on request, including `verify --twin`.
 # `drill --twin` does not run here: it needs iproute2 and /dev/net/tun.
 # See docs/how-to/install.md and compose.yaml.
-# BASE may be any image of Debian 12 or later.
-ARG BASE=debian:13-slim
+# BASE may be any image of Debian 12 or later whose python3 is 3.15 or later.
+ARG BASE=python:3.15-slim-trixie
 
 FROM ${BASE} AS runtime
 # For other tools that a --change-command runs, such as "ansible rsync".
@@ -10,15 +10,13 @@ ARG EXTRA_PACKAGES=""
 # mmdebstrap and kmod fetch and index the generic kernel of arm64 twins.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
-        ca-certificates openssh-client python3 tzdata \
+        ca-certificates openssh-client tzdata \
         qemu-system-x86 ovmf qemu-system-arm mmdebstrap kmod \
         ansible-core ${EXTRA_PACKAGES} \
     && rm -rf /var/lib/apt/lists/*
 
 FROM runtime AS build
-RUN apt-get update \
-    && apt-get install -y --no-install-recommends python3-venv \
-    && python3 -m venv /opt/blackstart
+RUN python3 -m venv /opt/blackstart
 COPY . /src
 RUN /opt/blackstart/bin/pip install --no-cache-dir '/src[mqtt,dask]'
 
