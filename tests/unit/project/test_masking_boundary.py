@@ -18,6 +18,7 @@ SECRET = "http://shop.test/?auth=zqsecret"
 UNMASKED_WRITES = (
     *map(re.escape, (".write_text(", ".write_bytes(", ".writestr(", "json.dump(", "os.write(")),
     r'open\((?:[^()\n]|\([^()\n]*\))*(?<!\w)"[wax]b?\+?"[,)]',
+    r"open_memory_file\((?<!def open_memory_file\()",
     r"write_private\(.*(?:\.encode|[A-Z]\.dump_json)\(",
     r"verbatim=True",
     r"unfiltered\((?<!_unfiltered\()",

@@ -191,7 +191,7 @@ def test_outdated_nodejs_and_broken_npm_are_skipped(
     assert find_node(with_npm=False) == candidates[1]
     monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(candidates[:2]))
     with pytest.raises(
-        ReportGenerationError, match=r"v18\.20\.0, but 20 or later.*Cannot find module"
+        ReportGenerationError, match=r"v24\.19\.0, but 26 or later.*Cannot find module"
     ):
         find_node()
 
