@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import base64
+import gzip
 import json
 import platform
 import re
@@ -72,7 +73,8 @@ CHARSET = re.compile(r"<meta charset=[^>]*>")
 SCRIPT = re.compile(r"<script\b[^>]*>.*?</script>\s*", re.DOTALL)
 TRACKERS = re.compile(r"\bgtag\(|googletagmanager\.com")
 SOURCES = {"src", "srcset", "poster", "data"}
-PROGRAM = "data:text/javascript;base64,"
+EMBEDDED_SCRIPT = re.compile(r'\.js":"(H4sI[\w+/=]+)"')
+"""Matches a script of Allure's application in a single file: gzip, encoded as base64."""
 
 
 def patch_allure_page(page: Path, *, single_file: bool) -> None:
@@ -93,9 +95,17 @@ def patch_allure_page(page: Path, *, single_file: bool) -> None:
         raise _unusable_page_error("it has no charset declaration")
     if loaded.elsewhere:
         raise _unusable_page_error(f"it would load {loaded.elsewhere[0]} from another server")
-    if single_file and not (READY in "".join(loaded.inline) and READY in loaded.program):
+    if single_file and not _waits_for_embedded_data("".join(loaded.inline)):
         raise _unusable_page_error("the page's data is not where expected, so it would stay empty")
     page.write_text(text, "utf-8")
+
+
+def _waits_for_embedded_data(inline_scripts: str) -> bool:
+    """Return whether the page sets ``READY``, and its embedded application reads it."""
+    scripts = map(base64.b64decode, EMBEDDED_SCRIPT.findall(inline_scripts))
+    return READY in inline_scripts and any(
+        READY.encode() in gzip.decompress(script) for script in scripts
+    )
 
 
 def _is_tracker_script(script: str) -> bool:
@@ -116,7 +126,6 @@ class _HtmlResourceCollector(HTMLParser):
         super().__init__()
         self.elsewhere: list[str] = []
         self.inline: list[str] = []
-        self.program = ""
         self._in_script = False
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
@@ -125,10 +134,7 @@ class _HtmlResourceCollector(HTMLParser):
             if name not in SOURCES and (tag, name) != ("link", "href"):
                 continue
             address = (value or "").strip()
-            if address.startswith(PROGRAM):
-                program = address.removeprefix(PROGRAM)
-                self.program += base64.b64decode(program).decode("utf-8", "replace")
-            elif re.match(r"(?i)(\w+:)?//", address):
+            if re.match(r"(?i)(\w+:)?//", address):
                 self.elsewhere.append(address)
 
     def handle_data(self, data: str) -> None:
@@ -271,7 +277,7 @@ def _allure_configuration(history: Path, single_file: bool) -> dict[str, Any]:
         "name": NAME,
         "historyPath": str(history),
         "appendHistory": True,
-        # Allure 3.18 ignores categories.json. With an invalid regex here, it exits with 0 and
+        # Allure 3 ignores categories.json. With an invalid regex here, it exits with 0 and
         # writes no page.
         "categories": CATEGORIES,
         "plugins": {"awesome": {"options": options}},

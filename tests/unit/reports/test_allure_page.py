@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64encode
+from gzip import compress
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from blackstart.reports.drill.allure import patch_allure_page
 from blackstart.reports.drill.allure_program import ReportGenerationError
 
-PROGRAM = b64encode(b"wait(globalThis.allureReportDataReady)").decode()
+PROGRAM = b64encode(compress(b"wait(globalThis.allureReportDataReady)")).decode()
 TRACKER = """
 <script async src="https://www.googletagmanager.com/gtag/js?id=G-1"></script>
 <script>function gtag(){dataLayer.push(arguments);} gtag('config', 'G-1');</script>
@@ -19,7 +20,7 @@ DATA = """<script async>window.allureReportDataReady = false;
 window.allureReportData = window.allureReportData || {};</script>
 <script defer>d("a.json", "Z3RhZygp")</script>"""
 WHOLE = f"""<html><head><meta charset="utf-8"></head><body>
-<script src="data:text/javascript;base64,{PROGRAM}"></script>{TRACKER}{DATA}</body></html>"""
+<script type="application/json">{{"app.js":"{PROGRAM}"}}</script>{TRACKER}{DATA}</body></html>"""
 
 
 def adapted(tmp_path: Path, text: str, *, single_file: bool = True) -> str:
@@ -50,7 +51,7 @@ def test_multi_file_allure_page_has_no_inline_data_and_no_analytics_script(tmp_p
     [
         (WHOLE.replace('<meta charset="utf-8">', ""), "has no charset declaration"),
         (WHOLE.replace("DataReady = false", "Loaded = false"), "it would stay empty"),
-        (WHOLE.replace(PROGRAM, b64encode(b"start()").decode()), "it would stay empty"),
+        (WHOLE.replace(PROGRAM, b64encode(compress(b"start()")).decode()), "it would stay empty"),
         (f"{WHOLE}<script src=//cdn.example/x.js></script>", "it would load //cdn.example/x.js"),
         (
             f"{WHOLE}<link href='https://cdn.example/x.css'>",

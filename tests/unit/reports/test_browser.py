@@ -101,7 +101,7 @@ def test_link_from_the_overview_opens_the_allure_report(
         browser.shows("test_node_reboot[pve1]")
         width, names = browser.driver.execute_script(NAMES_IN_ALLURE)
     assert width == PHONE[0]
-    assert {"Proxmox VE API", "test_node_reboot", "test_node_reboot[pve1]"} <= names.keys()
+    assert {"Proxmox VE API", "reboot > test_node_reboot", "test_node_reboot[pve1]"} <= names.keys()
     assert [name for name, cut_off in names.items() if cut_off] == []
 
 

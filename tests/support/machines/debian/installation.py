@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import sys
 
@@ -23,7 +24,9 @@ chmod +x /usr/local/bin/blackstart
 def install_blackstart(host: DebianHost) -> None:
     """Mount this Python environment and the source on the host, which reboots for that."""
     source = (str(ROOT / name) for name in ("blackstart", "checks", "inventory", "scenarios"))
-    for path in sorted({sys.base_prefix, sys.prefix, *source} - {"/usr"}):
+    # Python finds its terminal database by the path that was compiled in, not through a link.
+    python = sys.base_prefix, os.path.realpath(sys.base_prefix), sys.prefix
+    for path in sorted({*python, *source} - {"/usr"}):
         target = f"/run/host/root{path}"
         host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
     host.reboot()
