@@ -324,6 +324,7 @@ def _trace(report, items):
     """Report the processor time of each test, and the lines in scope that it executes."""
     tracer = coverage.Coverage(data_file=None, config_file=False, include=list(map(str, SOURCES)))
     tracer.set_option("run:disable_warnings", ["no-data-collected"])
+    tracer.set_option("run:core", "ctrace")  # the default core cannot switch contexts
     results, agent_log = [], CACHE / "agent.log"
     agent_processes.trace_agent(agent_log)
     tracer.start()
