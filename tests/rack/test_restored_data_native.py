@@ -6,6 +6,7 @@ One hypervisor of the rack is enough, without a virtual machine; only its image 
 from __future__ import annotations
 
 import shlex
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -76,6 +77,7 @@ def test_restore_test_passes_when_rows_and_a_service_were_added_after_the_backup
     set_rows(site, "ledger", 100)
     back_up(site)
     set_rows(site, "ledger", 3000)
+    time.sleep(5)  # the ages of a backup and of a unit are accurate only to a few seconds
     add_service(site, "diary")
     set_rows(site, "diary", 1000)
     code, output = rehearse(site)
