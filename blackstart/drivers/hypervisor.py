@@ -89,10 +89,10 @@ class HypervisorDriver(ABC):
         return {}
 
 
-class SshHypervisorDriver[F_co: Record](HypervisorDriver):
+class SshHypervisorDriver[F: Record](HypervisorDriver):
     """A hypervisor that is managed by running its command-line tool on each node over ssh."""
 
-    facts: type[F_co]
+    facts: type[F]
     """The record type that holds a host's facts for checks."""
     readiness_field: str
     """The field of ``HypervisorAndBmcFacts`` that holds those records, by host."""
@@ -129,7 +129,7 @@ class SshHypervisorDriver[F_co: Record](HypervisorDriver):
         """
 
     @abstractmethod
-    def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> F_co:
+    def read(self, runner: CommandRunner, inventory: Inventory, host: str) -> F:
         """Read a host's hypervisor facts for checks. Never hangs or raises ``DriverError``."""
 
     @abstractmethod

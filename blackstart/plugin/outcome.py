@@ -175,7 +175,7 @@ def _is_drill_failure(error: BaseException | None) -> bool:
     return drill is not None and isinstance(error, drill.DrillFailed)
 
 
-def _drop_traceback(seen: pytest.ExceptionInfo[BaseException], error: BaseException) -> None:
+def _drop_traceback(excinfo: pytest.ExceptionInfo[BaseException], error: BaseException) -> None:
     """Drop a trace that is not shown, because pytest would parse the source of each line."""
-    seen.traceback = seen.traceback[:0]
+    excinfo.traceback = excinfo.traceback[:0]
     error.__cause__, error.__suppress_context__ = None, True

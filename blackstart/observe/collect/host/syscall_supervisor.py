@@ -178,7 +178,7 @@ class Supervisor:
         """Return the descriptor that replaces a log, or ``None`` to let the call proceed."""
         with suppress(OSError, OverflowError, ValueError):
             if is_read_only_log(pid, read_memory(pid, address, 4096).partition(b"\0")[0], flags):
-                # Portable builds of Python lack os.memfd_create.
+                # Portable Pythons lack os.memfd_create. If this returns -1, open raises ValueError.
                 with open(libc.memfd_create(b"log", MFD_CLOEXEC), "wb") as log:
                     request = struct.pack("=QIIII", key, 0, log.fileno(), 0, flags & os.O_CLOEXEC)
                     return int(fcntl.ioctl(self._listener, NOTIF_ADDFD, bytearray(request)))
