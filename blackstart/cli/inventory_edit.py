@@ -26,7 +26,7 @@ from blackstart.model.site.consent_hint import allows_any_unit
 from blackstart.model.site.document import did_you_mean, section
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.encodings import decode
-from blackstart.runtime.directories import user_state_directory
+from blackstart.runtime.directories import sudo_password_directory
 from blackstart.runtime.permissions import DIRECTORY, private_directory, write_private
 from blackstart.runtime.redaction import SHORTEST, register_secret
 from blackstart.runtime.shipped import PACKAGE
@@ -132,7 +132,7 @@ def sudo_password(host: str, inventory_file: str) -> None:
     if (password := _ask_for_password(inventory, host)) is None:
         click.echo(f"blackstart needs no sudo password on {host}; nothing was changed")
         return
-    directory = user_state_directory() / "sudo"
+    directory = sudo_password_directory()
     private_directory(directory)
     directory.chmod(DIRECTORY)
     address = (inventory.nodes.get(host) or inventory.guests[host]).address

@@ -21,6 +21,7 @@ from blackstart.loader.inventory import load
 from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult
 from blackstart.model.values.durations import parse_duration
+from blackstart.runtime.directories import sudo_password_directory
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.signals import run_forwarding_signals
 from blackstart.verify.automation import systemd
@@ -254,10 +255,28 @@ def remove(name: str) -> None:
         raise UsageError(
             f"there is no schedule '{name}'; see: {blackstart_command('schedule list')}"
         )
+    reminders = []
     with suppress(UsageError):  # a damaged schedule is removed, too
-        delete_outcome(read_schedule(systemd.unit_files(unit)[0]))
+        stored = read_schedule(systemd.unit_files(unit)[0])
+        delete_outcome(stored)
+        reminders = _describe_stored_passwords(Path(stored.inventory))
     systemd.remove_timer(unit)
-    click.echo(f"removed the schedule {name}")
+    click.echo(f"removed the schedule {name}; the inventory keeps its consents")
+    for reminder in reminders:
+        click.echo(reminder)
+
+
+def _describe_stored_passwords(file: Path) -> list[str]:
+    """Return a line for each password that ``inventory sudo-password`` saved for this inventory."""
+    inventory = load(file, own_faults=False)
+    logins = filter(None, map(inventory.ssh_of, (*inventory.nodes, *inventory.guests)))
+    paths = {Path((login.sudo_password or "").removeprefix("file:")) for login in logins}
+    return [
+        f"a sudo password is still stored in {path}; unless another timer needs it, "
+        f"delete that file and its `sudo_password:` in {file}"
+        for path in sorted(paths)
+        if path.parent == sudo_password_directory() and os.path.lexists(path)
+    ]
 
 
 @schedule.command()

@@ -136,10 +136,10 @@ class RunPrecheckPlugin:
         refusals = dict(_run_guards(item, site, terms, plan, names - self.skipped_guards))
         # The remedy for `practised` is an attended run, which the other guards must admit.
         for guard in sorted(refusals, key=lambda name: name == "practised"):
-            label = f"{guard}, as of that run" if guard in DATED_GUARDS else guard
-            if guard == "practised" and len(refusals) > 1:
-                label += ", once the other obstacles are removed"
-            yield RunRefusalReason(key=f"{item.name} {guard}", text=f"{label}: {refusals[guard]}")
+            label = f"{guard}, as of that run: " if guard in DATED_GUARDS else f"{guard}: "
+            if guard == "practised":
+                label = "once the other obstacles are removed: " if len(refusals) > 1 else ""
+            yield RunRefusalReason(key=f"{item.name} {guard}", text=f"{label}{refusals[guard]}")
         decided = {"armed", "witness", *DATED_GUARDS, *PERSISTENT_GUARDS, *refusals, *terms.waive}
         if reasons := read_latest_refusals(site.inventory.site, terms, decided):
             self.notes.append(

@@ -69,6 +69,11 @@ def user_state_directory() -> Path:
     return base / "blackstart"
 
 
+def sudo_password_directory() -> Path:
+    """Return the directory in which ``inventory sudo-password`` saves passwords."""
+    return user_state_directory() / "sudo"
+
+
 class DefaultInventoryPath(NamedTuple):
     """The path of the default inventory, and the name of the variable or file that set it."""
 

@@ -59,7 +59,8 @@ def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> Non
     assert advice.endswith(": journalctl -u blackstart-soon -n 30")
     assert said.startswith("soon: lab, *:*:0/20; next ")
     assert blackstart(host, added)[0] == 2, "the name is taken"
-    assert blackstart(host, "remove soon") == (0, "removed the schedule soon\n")
+    removed = "removed the schedule soon; the inventory keeps its consents\n"
+    assert blackstart(host, "remove soon") == (0, removed)
     assert blackstart(host, "list")[1].startswith("there is no schedule")
     assert list((host.disk / "units").rglob("*soon*")) == []
     assert blackstart(host, "remove soon")[0] == 2

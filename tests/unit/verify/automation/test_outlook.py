@@ -203,7 +203,7 @@ def test_refusal_that_follows_from_the_inventory_comes_before_the_missing_passes
     add_node("inner", address="127.0.0.10", role="host", ssh=ssh)
     own_path, practised = obstacles("-k", "test_node_reboot[box]")
     assert own_path.startswith("own-path: box goes down, and is the jump host")
-    assert practised.startswith("practised, once the other obstacles are removed")
+    assert practised.startswith("once the other obstacles are removed: test_node_reboot[box]")
 
 
 @pytest.mark.extended

@@ -189,6 +189,33 @@ def test_environment_secret_installs_nothing_but_everything_is_listed(home, monk
     assert not systemd.is_installed("blackstart-weekly")
 
 
+@pytest.mark.parametrize(
+    ("name", "is_named"), [("blackstart/sudo/a.home@192.0.2.1", True), ("own-secret", False)]
+)
+def test_remove_names_only_a_password_that_blackstart_saved(
+    home, tmp_path, monkeypatch, name, is_named
+):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    password = tmp_path / name
+    password.parent.mkdir(parents=True, exist_ok=True)
+    password.write_text("correct horse")
+    home(f"ssh: {{user: alice, sudo_password: 'file:{password}'}}")
+
+    result = CliRunner().invoke(blackstart, ["schedule", "remove", "weekly"])
+
+    assert (result.exit_code, str(password) in result.stdout) == (0, is_named)
+    assert password.exists()
+    assert not systemd.is_installed("blackstart-weekly")
+
+
+def test_schedule_is_removed_although_its_inventory_is_gone(home):
+    home()
+    Path("home.yaml").unlink()
+
+    assert CliRunner().invoke(blackstart, ["schedule", "remove", "weekly"]).exit_code == 0
+    assert not systemd.is_installed("blackstart-weekly")
+
+
 @pytest.mark.extended
 @pytest.mark.filterwarnings("ignore:'imghdr' is deprecated")
 @pytest.mark.parametrize(
