@@ -74,7 +74,7 @@ def test_a_controller_that_speaks_ipmi(tmp_path: Path, monkeypatch: pytest.Monke
     (tmp_path / "site.yaml").write_text(SITE)
     code, said = run(IPMI, tmp_path)
     assert code == 2
-    assert said.endswith(missing("pyghmi", "1.6"))
+    assert said.endswith(missing("pyghmi", "1.6.20"))
 
 
 WITHOUT_RACK = """
