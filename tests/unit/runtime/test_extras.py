@@ -41,14 +41,14 @@ def missing(package: str, version: str) -> str:
 
 
 def test_the_rack_without_its_server(tmp_path: Path) -> None:
-    said = f"blackstart: {missing('aiohttp', '3.14')}"
+    said = f"blackstart: {missing('aiohttp', '3.14.5')}"
     assert run(RACK, tmp_path) == (2, said)
 
 
 def test_a_drill_without_pictures(tmp_path: Path) -> None:
     assert run(PICTURES, tmp_path) == (0, "")
     said = (tmp_path / "no-pictures.txt").read_text()
-    assert said == missing("matplotlib", "3.11")
+    assert said == missing("matplotlib", "3.11.2")
 
 
 IPMI = """
