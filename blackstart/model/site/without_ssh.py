@@ -12,8 +12,8 @@ WITHOUT_SSH = (
     "the inventory has `ssh: none`, so the host's own state cannot be read; to read it, " + GRANT
 )
 LOGIN = (
-    "replace `ssh: none` with `ssh: {user: root, key: file:~/.ssh/id_ed25519}`, using a user and "
-    "a key that can log in; for a NAS without a login, set `role: nas`"
+    "replace `ssh: none` with a login, like `ssh: {user: root, key: file:~/.ssh/id_ed25519}`; "
+    "a NAS without one needs `role: nas`"
 )
 WATCHED_ONLY = "its internal state: it has no login, so it is judged only by its probes and clients"
 """The gap that a drill reports for each node without a login."""

@@ -70,6 +70,21 @@ def test_unproven_checks_of_one_inaccessible_host_are_one_line_with_a_fix() -> N
     assert sum(line.startswith("unproven") for line in said) == 1
 
 
+def test_advice_to_declare_a_login_is_printed_on_a_crowded_screen() -> None:
+    details = {"problem": "the address could not be read. " * 9, "fix": "allow a login. " * 12}
+    results = [
+        (Verdict.UNPROVEN, "critical"),
+        (Verdict.UNPROVEN, "warning"),
+        (Verdict.FAIL, "warning"),
+    ]
+    others = [
+        finding(GUEST, verdict, check=f"other_{number}", severity=severity, **details)
+        for number, (verdict, severity) in enumerate(results * 4)
+    ]
+    second_host = [unseen(OTHER, closed(OTHER), f"check_{number}") for number in range(31)]
+    assert LOGIN in "\n".join(told([*SEALED, *second_host, *others]))
+
+
 def test_report_prints_one_line_per_inaccessible_host_and_counts_its_guests_checks_there() -> None:
     behind = finding(GUEST, Verdict.UNPROVEN, check="mounts", because=closed(NODE).because)
     found = [unseen(NODE, closed(NODE)), behind, unseen(OTHER, closed(OTHER))]
