@@ -25,7 +25,7 @@ NFS_BACK_S = 120.0
 SNAPSHOT_S = 40.0
 NAS = "10.77.0.20"
 
-pytestmark = pytest.mark.usefixtures("inside")
+pytestmark = pytest.mark.usefixtures("pristine_again", "inside")
 
 
 def missing(facts: SiteFacts) -> list[str]:
@@ -34,14 +34,15 @@ def missing(facts: SiteFacts) -> list[str]:
     found += [line for name, guest in facts.guests.items() for line in unknown(name, guest)]
     found += [line for name, web in facts.compose.items() for line in unknown(name, web)]
     found += [line for name, cert in facts.certificates.items() for line in unknown(name, cert)]
-    for answers in (facts.names, facts.dhcp_offers):
+    for answers in (facts.dns_answers, facts.dhcp_offers):
         found += [f"{name}: {answer.error}" for name, answer in answers.items() if answer.error]
     if facts.k3s is None:
         found.append("no k3s")
     else:
         found += unknown("k3s", facts.k3s)
         found += [line for n, server in facts.k3s.servers.items() for line in unknown(n, server)]
-    return found + (list(unknown("cluster", facts.cluster)) if facts.cluster else ["no cluster"])
+    cluster = facts.proxmox_cluster
+    return found + (list(unknown("cluster", cluster)) if cluster else ["no cluster"])
 
 
 def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
@@ -60,7 +61,7 @@ def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
         assert seen.interfaces.value is not None
         assert str(guest.address) in seen.interfaces.value[guest.mac]
     assert inventory.dns is not None
-    for answer, answered in facts.names.items():
+    for answer, answered in facts.dns_answers.items():
         declared = inventory.dns.names[answer.partition("/")[2]]
         assert answered.value == tuple(sorted(str(address) for address in declared.addresses))
     assert all(certificate.verified.value for certificate in facts.certificates.values())
@@ -71,9 +72,9 @@ def test_drivers_read_every_fact_of_a_healthy_rack(site: SiteDrivers) -> None:
     (web,) = facts.compose["web"].containers.value or ()
     assert (web.service, web.state) == ("web", "running")
     assert facts.compose["web"].sentinel_sha256.value
-    assert facts.cluster is not None
-    assert facts.cluster.online.value == ("pve1", "pve2")
-    assert (facts.cluster.votes.value, facts.cluster.quorum.value) == (3, 2)
+    assert facts.proxmox_cluster is not None
+    assert facts.proxmox_cluster.online.value == ("pve1", "pve2")
+    assert (facts.proxmox_cluster.votes.value, facts.proxmox_cluster.quorum.value) == (3, 2)
 
 
 def test_second_read_of_the_facts_needs_no_new_ssh_login(site: SiteDrivers) -> None:

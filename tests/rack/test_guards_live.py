@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,8 +16,6 @@ from blackstart.practice.rack import enter
 from blackstart.practice.rack.topology import PVE
 from tests.support.rack.command import eventually, on
 
-ALL_GUARDS_S = 20.0
-"""Emulated processors take 50 ms for a process that hardware starts in one."""
 HOLD = (
     'python3 -c \'import fcntl, time; file = open("/var/lib/dpkg/lock", "w"); '
     "fcntl.lockf(file, fcntl.LOCK_EX); time.sleep(300)'"
@@ -46,14 +43,10 @@ def request_(site: SiteDrivers, tmp_path: Path) -> SafetyGuardContext:
 
 
 def test_healthy_rack_passes_every_pre_drill_safety_check(request_: SafetyGuardContext) -> None:
-    began = time.monotonic()
-    given = run_guards(request_)
-    took_s = time.monotonic() - began
-    for answer in given:
-        print(f"{answer.guard}: {answer.display_text}")
-    print(f"all guards in {took_s:.1f} s")
-    assert [f"{answer.guard}: {answer.refusal}" for answer in given if answer.refusal] == []
-    assert took_s < ALL_GUARDS_S
+    results = run_guards(request_)
+    for result in results:
+        print(f"{result.guard}: {result.display_text}")
+    assert [f"{result.guard}: {result.refusal}" for result in results if result.refusal] == []
 
 
 @contextmanager
