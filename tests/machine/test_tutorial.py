@@ -18,11 +18,14 @@ STEPS = re.findall(r"(?s)```sh\n(.*?)```(?:\n\n```text\n(.*?)```)?", PAGE)
 """Each block of commands, with its sample output if the page has one."""
 REPORT_PARTS = re.findall(r"(?m)^\| (.*?) \|", PAGE)[1:]
 TIME = re.compile(r"\d{4}-\d\d-\d\d( [\d:]+ \S+)?|\b(\d+m)?[\d.]+s\b")
+SLOW_NOTICE = re.compile(r"(?m)^slow .*\n")
+"""The line that only a busy computer prints."""
 LEFTOVERS = "find /run /etc/systemd /var/lib -name '*blackstart*' -o -name '*hello*'"
 
 
 def matches(sample: str, output: str) -> bool:
     """Compare output with a sample, ignoring times, spacing and what ``...`` omits."""
+    output = SLOW_NOTICE.sub("", output)
     sample, output = (" ".join(TIME.sub("TIME", text).split()) for text in (sample, output))
     pattern = ".*".join(re.escape(part.strip()) for part in sample.split("..."))
     return re.fullmatch(pattern, output) is not None
@@ -33,6 +36,10 @@ def test_sample_ignores_times_but_not_verdicts_or_counts():
     assert matches(sample, "site\nPASS   1 of 3 after 2m06s\n")
     assert not matches(sample, "FAIL 1 of 3 after 1.1s")
     assert not matches(sample, "PASS 2 of 3 after 1.1s")
+
+
+def test_sample_ignores_the_notice_of_a_slow_host():
+    assert matches("plan a\nfault b", "plan a\nslow      nas is slow or busy\nfault b\n")
 
 
 def test_every_block_of_the_page_belongs_to_a_step():
