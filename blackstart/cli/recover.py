@@ -158,7 +158,7 @@ def _revert_open_faults(
             site, drills, lease_directory(), lambda text: aside.queue_line(f"  {text}"), owner
         )
         done = recovering.run()
-        strays = recovering.leftover_deadman_files()
+        strays = recovering.leftover_deadman_files(done)
         recovering.remove_stale_leases(skipped_hosts=strays)
     for item in done:
         _print_if_not_reverted(item, aside)

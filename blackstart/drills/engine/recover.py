@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import shlex
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing, nullcontext, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -35,15 +35,21 @@ from blackstart.drills.safety.open_faults import (
 from blackstart.drills.safety.site_lock import can_lock_site, controller_id, hold_site_lock
 from blackstart.drills.workloads.leftovers import find_leftover_canaries, remove_leftover_canary
 from blackstart.drivers.base import Clock, SiteDrivers
+from blackstart.drivers.time import Deadline, poll_until
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, JournalError, Refusal
 from blackstart.model.hypervisors.guest_access import consenting_containers
+from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
 
 WORKERS = 16
 TRACES_S = paced(25.0)
 """Timeout for listing one host's dead-man timers; slightly above the command's own 20 s."""
+POLL_S = 3.0
+
+type DeadManFiles = dict[str, tuple[str, ...] | DriverError]
+"""For each host, the files and units of its dead-man timers, or the error from listing them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,27 +186,54 @@ class LeftoverFaultReverter:
         except Exception as error:  # the next fault must still be reverted
             return FaultConfirmation(False, f"{type(error).__name__}: {error}")
 
-    def leftover_deadman_files(self) -> dict[str, tuple[str, ...]]:
+    def leftover_deadman_files(
+        self, results: Iterable[FaultRevertResult] = ()
+    ) -> dict[str, tuple[str, ...]]:
         """Return the dead-man timer files and units that are left on each host.
 
         This looks at the hosts themselves, not at journals. A host that cannot be read maps to its
-        error. Hosts with ``ssh: none`` cannot have a timer and are skipped. Hosts are read 16 at a
-        time with a 25 s timeout, because many hang after a power loss.
+        error. Hosts with ``ssh: none`` cannot have a timer and are skipped. The guests affected by
+        the faults that ``results`` reverted may still be booting, so they get time to respond.
         """
         inventory = self.site.inventory
         names = (*inventory.nodes, *inventory.guests)
         hosts = [name for name in names if inventory.ssh_of(name) is not None]
-        hosts += consenting_containers(inventory)
-        answers = gather(
-            {host: partial(self.site.deadmen.traces, host) for host in hosts},
-            workers=WORKERS,
-            timeout_s=TRACES_S * math.ceil(len(hosts) / WORKERS),
-        )
+        answers = self._list_deadman_files([*hosts, *consenting_containers(inventory)])
+        affected = {
+            name
+            for result in results
+            if result.proof.holds
+            for name in result.fault.plan.blast_radius
+            if name in inventory.guests
+        }
+        if starting := [host for host in _unread_hosts(answers) if host in affected]:
+            answers |= self._wait_for_guests({guest: answers[guest] for guest in starting})
         traces_by_host = {
             host: (f"could not be checked: {left}",) if isinstance(left, DriverError) else left
             for host, left in answers.items()
         }
         return {host: left for host, left in traces_by_host.items() if left}
+
+    def _list_deadman_files(self, hosts: Sequence[str]) -> DeadManFiles:
+        """Read the hosts in parallel with a short timeout, because many hang after a power loss."""
+        return gather(
+            {host: partial(self.site.deadmen.traces, host) for host in hosts},
+            workers=WORKERS,
+            timeout_s=TRACES_S * math.ceil(len(hosts) / WORKERS),
+        )
+
+    def _wait_for_guests(self, answers: DeadManFiles) -> DeadManFiles:
+        """Read the guests again until all have responded, or their longest budget is over."""
+        budget_s = max(self.site.inventory.guests[guest].budget for guest in answers)
+        limit = format_duration(budget_s)
+        self._show_message(f"waiting for {', '.join(answers)} (at most {limit})")
+
+        def read_again() -> DeadManFiles:
+            answers.update(self._list_deadman_files(_unread_hosts(answers)))
+            return answers
+
+        deadline = Deadline.after(self.site.clock, budget_s)
+        return poll_until(deadline, read_again, lambda read: not _unread_hosts(read), poll_s=POLL_S)
 
     def remove_stale_leases(self, skipped_hosts: Collection[str]) -> None:
         """Remove expired leases, and those of this controller's killed drills, from the hosts."""
@@ -212,3 +245,7 @@ class LeftoverFaultReverter:
         with suppress(Refusal), hold_site_lock(name, "recover", site.clock, self.leases):
             client = HostLeaseClient(site.runner, controller_id(name, self.leases), SHORT_TIMEOUT_S)
             client.run_all(hosts, "remove_stale")
+
+
+def _unread_hosts(answers: DeadManFiles) -> list[str]:
+    return [host for host, answer in answers.items() if isinstance(answer, DriverError)]

@@ -88,6 +88,45 @@ def test_recover_command_waits_for_rebooting_nodes_to_finish_booting(
     assert not harness.open()
 
 
+def reboot_and_mute_guest(harness, seconds, *, is_affected=True):
+    """Recover from a reboot, and return the results with a guest whose login then fails."""
+    broken(harness, "reboot", "1")
+    results = harness.recover()
+    inventory, world = harness.site.inventory, harness.world
+    affected = results[0].fault.plan.blast_radius
+    guest = next(
+        name
+        for name in inventory.guests
+        if inventory.ssh_of(name) and (name in affected) == is_affected
+    )
+    world.lies.mute_ssh[guest] = (world.elapsed_s, world.elapsed_s + seconds)
+    return results, guest
+
+
+def test_scan_for_leftover_timers_waits_for_a_guest_that_boots_after_its_node(harness):
+    results, guest = reboot_and_mute_guest(harness, 40.0)
+    messages = []
+    reverter = replace(harness.recovering(), note=messages.append)
+    assert reverter.leftover_deadman_files(results) == {}
+    (message,) = messages
+    assert message.startswith("waiting for ")
+    assert guest in message
+
+
+def test_scan_for_leftover_timers_reports_a_guest_that_exceeds_its_budget(harness):
+    results, guest = reboot_and_mute_guest(harness, 5000.0)
+    began_s = harness.world.elapsed_s
+    assert harness.recovering().leftover_deadman_files(results) == {
+        guest: (f"could not be checked: {guest}: no route to host",)
+    }
+    assert harness.world.elapsed_s - began_s >= harness.site.inventory.guests[guest].budget
+
+
+def test_scan_for_leftover_timers_does_not_wait_for_an_unaffected_guest(harness):
+    results, guest = reboot_and_mute_guest(harness, 40.0, is_affected=False)
+    assert list(harness.recovering().leftover_deadman_files(results)) == [guest]
+
+
 def test_recover_command_reverts_a_fault_despite_a_truncated_last_line_in_the_drill_log(
     harness: Harness,
 ) -> None:
