@@ -3,10 +3,10 @@
 ``BLACKSTART_SLOWNESS`` is one factor for a whole process, which ``paced`` applies at import. The
 rack and the twins set it for their emulated machines.
 
-Without that variable, ``drivers.host_speed`` measures a factor for each host. Callers keep passing
-normal timeouts: the runners, the script sections and ``gather`` multiply them by
-``timeout_factor``. The factors belong to the process, so that a drill can suspend them for all
-threads while its fault is active.
+Without that variable, and for checks of the rack, ``drivers.host_speed`` measures a factor for each
+host. Callers keep passing normal timeouts: the runners, the script sections and ``gather`` multiply
+them by ``timeout_factor``. The factors belong to the process, so that a drill can suspend them for
+all threads while its fault is active.
 
 A measured factor does not apply to recovery budgets, ``hold``, ``settle``, ``probing.timeout`` or
 ``blackstart recover``. A probe that runs a command keeps its host's factor during the fault, for
@@ -57,9 +57,12 @@ def suggested_slowness() -> str:
     return f"{VARIABLE}={min(max(4 * SLOWNESS, 2 * MAX_HOST_FACTOR), MOST):g}"
 
 
-def may_adapt_timeouts() -> bool:
-    """Return whether measured factors would apply now; the variable replaces them."""
-    return not (_suspensions or os.environ.get(VARIABLE))
+def may_adapt_timeouts(*, is_rack: bool = False) -> bool:
+    """Return whether measured factors would apply now.
+
+    The variable replaces them, except on the rack, which always sets it.
+    """
+    return not _suspensions and (is_rack or not os.environ.get(VARIABLE))
 
 
 def timeout_factor(host: str = "") -> int:

@@ -214,5 +214,5 @@ def _same_on_every_computer() -> Generator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("blackstart.observe.probes.icmp.may_ping", lambda: True)
         patch.setattr("blackstart.observe.probes.icmp.find_silent", lambda *_: frozenset())
-        patch.setattr("blackstart.drivers.host_speed.may_adapt_timeouts", lambda: False)
+        patch.setattr("blackstart.drivers.host_speed.may_adapt_timeouts", lambda **_: False)
         yield

@@ -134,8 +134,11 @@ def connect(  # noqa: PLR0913
         wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
         down = _find_down_endpoints(wires, survey) if survey else {}
         with reachability.marked_down(down):
-            is_measured = survey is not None and inventory.rack is None
-            factors = measure_hosts(runner, hosts_with_login(inventory) if is_measured else ())
+            is_rack = inventory.rack is not None
+            # The rack's own factor covers its drills, but not the checks of all its hosts at once.
+            is_measured = survey == "checks" if is_rack else survey is not None
+            hosts = hosts_with_login(inventory) if is_measured else ()
+            factors = measure_hosts(runner, hosts, is_rack=is_rack)
             if factors:
                 stack.enter_context(longer_timeouts(factors))
             if survey:

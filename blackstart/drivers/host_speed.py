@@ -18,7 +18,7 @@ from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.timeouts import gather
 from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.values.text import join_first
-from blackstart.pace import MAX_HOST_FACTOR, may_adapt_timeouts, timeout_factor
+from blackstart.pace import MAX_HOST_FACTOR, may_adapt_timeouts, paced, timeout_factor
 
 USUAL_START_MS = 2
 """The time to start a shell for which the normal timeouts suffice; an idle server takes half."""
@@ -40,9 +40,11 @@ echo "$starts starts in $ms ms"
 _RESULT = re.compile(r"^([1-9]\d*) starts in (\d+) ms$", re.MULTILINE)
 
 
-def measure_hosts(runner: CommandRunner, hosts: Collection[str]) -> dict[str, int]:
+def measure_hosts(
+    runner: CommandRunner, hosts: Collection[str], *, is_rack: bool = False
+) -> dict[str, int]:
     """Return the factor for each host's timeouts. It is never below a factor that applies now."""
-    if not may_adapt_timeouts():
+    if not may_adapt_timeouts(is_rack=is_rack):
         return {}
     results = gather(
         {host: partial(_measure, runner, host) for host in hosts},
@@ -60,7 +62,7 @@ def _measure(runner: CommandRunner, host: str) -> int:
     if match is None:
         return 1
     starts, elapsed_ms = map(int, match.groups())
-    return min(max(elapsed_ms // (starts * USUAL_START_MS), 1), MAX_HOST_FACTOR)
+    return min(max(int(elapsed_ms / paced(starts * USUAL_START_MS)), 1), MAX_HOST_FACTOR)
 
 
 def describe_slow_hosts(factors: Mapping[str, int]) -> str:

@@ -12,10 +12,11 @@ from dataclasses import dataclass
 
 import pytest
 
+from blackstart import pace
 from blackstart.model.hypervisors.libvirt_guests import LXC
 from tests.rack.verify_commands import Decided, typed
 from tests.support.paths import ROOT
-from tests.support.rack.command import on
+from tests.support.rack.command import on, slowness
 from tests.support.rack.drills import DrillRoom
 
 INVENTORY = ROOT / "inventory" / "rack-libvirt.yaml"
@@ -134,9 +135,12 @@ def test_verify_reports_no_problem_for_the_healthy_libvirt_guests(foretold: Deci
 
 @pytest.mark.usefixtures("foretold")
 def test_reboot_drill_fails_and_reports_exactly_the_guests_that_libvirt_refuses_to_start(
-    tmp_path_factory: pytest.TempPathFactory,
+    tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # The rack's timeouts fit three guests on an emulated host, and this one has sixteen.
+    monkeypatch.setenv(pace.VARIABLE, f"{3 * slowness():.2f}")
     told = DrillRoom(tmp_path_factory.mktemp("drill"), INVENTORY).run("test_node_reboot", HOST)
+    assert not told.summary["refused"]
     print(on(HOST, "journalctl -b -u libvirtd -o cat | grep -i autostart || :"))
     refused = {name for name, drift in DRIFTS.items() if drift.check}
     assert {*on(HOST, f"{LXC.virsh} list --inactive --name").split()} == refused

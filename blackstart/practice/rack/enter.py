@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from blackstart.pace import VARIABLE
+from blackstart.pace import VARIABLE, parse_slowness
 from blackstart.practice.rack import host, record
 from blackstart.practice.rack.errors import RackPrerequisiteError
 from blackstart.practice.rack.network import HANDLE
@@ -47,9 +47,9 @@ def machines_creation_time() -> float:
 
 
 def environment() -> dict[str, str]:
-    """Return the caller's environment plus the slowness factor that scales timeouts in the rack."""
+    """Return the caller's environment plus the rack's slowness, or the caller's if it is larger."""
     running = record.read()
-    factor = running.slowness if running is not None else 1.0
+    factor = max(running.slowness if running else 1.0, parse_slowness(os.environ.get(VARIABLE)))
     return {**caller_environment(), VARIABLE: f"{factor:.2f}"}
 
 

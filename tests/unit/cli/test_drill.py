@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -167,6 +168,13 @@ def test_interrupted_drill_shuts_down_the_test_lab_that_it_started(
     with pytest.raises(KeyboardInterrupt):
         RackAccessLocation("pve").run(SLOWNESS)
     assert rack.downs == 1
+
+
+@pytest.mark.parametrize(("given", "used"), [("", "2.00"), ("1", "2.00"), ("16", "16.00")])
+def test_caller_can_raise_the_slowness_of_a_running_rack(monkeypatch, given, used):
+    monkeypatch.setattr(enter.record, "read", lambda: SimpleNamespace(slowness=2.0))
+    monkeypatch.setenv(VARIABLE, given)
+    assert enter.environment()[VARIABLE] == used
 
 
 def test_timeout_multiplier_of_a_slow_test_lab_is_not_applied_to_a_real_site(

@@ -93,6 +93,12 @@ def test_nothing_is_measured_during_a_revert_or_with_an_explicit_factor(monkeypa
     assert (measure_hosts(runner, ["box"]), runner.inputs) == ({}, [])
 
 
+def test_rack_hosts_are_measured_for_what_the_racks_own_factor_does_not_cover(monkeypatch):
+    monkeypatch.setenv(pace.VARIABLE, "2")
+    monkeypatch.setattr(pace, "SLOWNESS", 2.0)
+    assert measure_hosts(Recorder("50 starts in 1000 ms"), ["box"], is_rack=True) == {"box": 5}
+
+
 def test_one_line_names_only_the_slow_hosts():
     assert describe_slow_hosts({"fast": 1}) == ""
     assert describe_slow_hosts(FACTORS).startswith(
