@@ -134,11 +134,7 @@ def connect(  # noqa: PLR0913
         wires = DriverDependencies(inventory, runner, clock, references, stack, reachability)
         down = _find_down_endpoints(wires, survey) if survey else {}
         with reachability.marked_down(down):
-            is_rack = inventory.rack is not None
-            # The rack's own factor covers its drills, but not the checks of all its hosts at once.
-            is_measured = survey == "checks" if is_rack else survey is not None
-            hosts = hosts_with_login(inventory) if is_measured else ()
-            factors = measure_hosts(runner, hosts, is_rack=is_rack)
+            factors = _measure_host_speeds(inventory, runner, survey)
             if factors:
                 stack.enter_context(longer_timeouts(factors))
             if survey:
@@ -259,6 +255,16 @@ def connect(  # noqa: PLR0913
             locate_guests=cluster.locate_guests if cluster else None,
             api_tests=partial(build_api_tests, replace(wires, inventory=whole), cluster, maas, k3s),
         )
+
+
+def _measure_host_speeds(
+    inventory: Inventory, runner: CommandRunner, purpose: Purpose | None
+) -> dict[str, int]:
+    """Return the factors for the hosts' timeouts. The rack's own factor suffices for its drills."""
+    is_rack = inventory.rack is not None
+    if purpose is None or (is_rack and purpose == "drills"):
+        return {}
+    return measure_hosts(runner, hosts_with_login(inventory), is_rack=is_rack)
 
 
 def _find_down_endpoints(wires: DriverDependencies, purpose: Purpose) -> Mapping[str, DriverError]:
