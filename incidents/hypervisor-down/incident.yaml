@@ -92,8 +92,7 @@ drifts:
       scenario: test_service_restart.py::test_docker_restart[docker1]
       declares: {services/web/budget: 90s}
       red:
-        - {promise: containers-run, target: web}
-        - {promise: services-answer, target: web}
+        - {promise: healed, target: docker1}
     fix:
       - host: docker1
         timeout: 3m
