@@ -14,6 +14,7 @@ import pytest
 
 from blackstart import pace
 from blackstart.model.hypervisors.libvirt_guests import LXC
+from blackstart.practice.replay.rack_control import inventory_with_changes
 from tests.rack.verify_commands import Decided, typed
 from tests.support.paths import ROOT
 from tests.support.rack.command import on, slowness
@@ -139,7 +140,10 @@ def test_reboot_drill_fails_and_reports_exactly_the_guests_that_libvirt_refuses_
 ) -> None:
     # The rack's timeouts fit three guests on an emulated host, and this one has sixteen.
     monkeypatch.setenv(pace.VARIABLE, f"{3 * slowness():.2f}")
-    told = DrillRoom(tmp_path_factory.mktemp("drill"), INVENTORY).run("test_node_reboot", HOST)
+    directory = tmp_path_factory.mktemp("drill")
+    # The drill waits for the refused guests until the end of this budget, which is tripled too.
+    inventory = inventory_with_changes(INVENTORY, {f"nodes/{HOST}/boot_budget": "2m"}, directory)
+    told = DrillRoom(directory, inventory).run("test_node_reboot", HOST)
     assert not told.summary["refused"]
     print(on(HOST, "journalctl -b -u libvirtd -o cat | grep -i autostart || :"))
     refused = {name for name, drift in DRIFTS.items() if drift.check}
