@@ -260,7 +260,7 @@ def connect(  # noqa: PLR0913
 def _measure_host_speeds(
     inventory: Inventory, runner: CommandRunner, purpose: Purpose | None
 ) -> dict[str, int]:
-    """Return the factors for the hosts' timeouts. The rack's own factor suffices for its drills."""
+    """Return the factors for the hosts' timeouts. Drills on the rack use only its own factor."""
     is_rack = inventory.rack is not None
     if purpose is None or (is_rack and purpose == "drills"):
         return {}
