@@ -97,6 +97,14 @@ def test_recover_list_prints_an_unreverted_fault_changes_nothing_and_exits_3(
     assert (path.read_bytes(), world.commands) == (before, [])
 
 
+def test_recover_waits_for_a_guest_that_boots_after_its_node(here, world):
+    left_open(here, world, PLAN | {"blast_radius": ["a1", "box"]})
+    world.lies.mute_ssh["box"] = (world.elapsed_s, world.elapsed_s + 40)
+    code, output = typed("recover")
+    assert code == 0, output
+    assert "waiting for box" in output
+
+
 @pytest.mark.parametrize("has_moved", [True, False], ids=["moved", "off"])
 def test_recover_suggests_the_power_button_only_for_a_node_without_a_new_lease(
     here: Path, world: SimulatedSiteState, has_moved: bool

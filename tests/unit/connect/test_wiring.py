@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from blackstart.connect import wiring
 from blackstart.connect.wiring import connect
 from blackstart.drivers.maas.driver import MaasDriver
 from blackstart.drivers.null_drivers import NullClusterReader, NullGuestControl
@@ -16,6 +17,7 @@ from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.site import SiteFactsCollector
+from blackstart.pace import timeout_factor
 from tests.support.paths import ROOT
 from tests.support.servers.sshd import free_port
 
@@ -47,6 +49,15 @@ def test_the_racks_inventory_is_wired(secrets: Path) -> None:
         assert site.power.supports("pve1")
         assert not site.power.supports("maas")
         assert site.inventory.site == "rack"
+
+
+def test_checks_adapt_their_timeouts_to_the_racks_hosts(secrets, monkeypatch):
+    monkeypatch.setattr(wiring, "_find_down_endpoints", lambda *_: {})
+    monkeypatch.setattr(wiring, "take_census", lambda *_, **__: None)
+    monkeypatch.setattr(wiring, "running_drill_notice", lambda *_: "")
+    monkeypatch.setattr(wiring, "measure_hosts", lambda *_, is_rack: {"pve1": 5} if is_rack else {})
+    with connect(load(RACK), rack_secrets=secrets, purpose="checks"):
+        assert timeout_factor("pve1") == 5
 
 
 @pytest.mark.parametrize(
