@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import shlex
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import chdir, suppress
 from datetime import UTC, datetime, timedelta
+from itertools import islice, pairwise
 from pathlib import Path
 
 import click
@@ -16,9 +17,11 @@ from pydantic import ValidationError
 from blackstart.cli.drill import check_settings
 from blackstart.cli.options import NAMED_INVENTORY
 from blackstart.cli.site import enter_site_directories
+from blackstart.drills.safety.guards.rest import MIN_INTERVAL_H
+from blackstart.drivers.operating_system import read_boot_start_s
+from blackstart.drivers.time import SystemClock
 from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.loader.inventory import load
-from blackstart.model.faults.strength import ALLOW_SELF
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult
 from blackstart.model.values.durations import parse_duration
 from blackstart.runtime.directories import sudo_password_directory
@@ -32,6 +35,7 @@ from blackstart.verify.automation.schedule import (
     DrillSchedule,
     SchedulePause,
     cron_command,
+    drill_times,
     find_environment_secrets,
     install_schedule,
     list_timer_files,
@@ -44,7 +48,6 @@ from blackstart.verify.automation.schedule_result import (
     NOT_YET,
     delete_outcome,
     describe_exit_code,
-    has_run_since_due,
     last_run_time,
     outcome_since,
     save_outcome,
@@ -52,6 +55,8 @@ from blackstart.verify.automation.schedule_result import (
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
 NO_OBSTACLE = "has no known obstacle"
+CHECKED_RUNS = 60
+"""How many coming runs of a new schedule must be far enough apart."""
 
 
 @click.group()
@@ -133,15 +138,36 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
         reject_environment_secrets(inventory)
         line = cron_command(new.directory, new.drill_command(sys.executable))
         raise UsageError(f"this machine does not run systemd; use this in cron or CI: {line}")
-    first_run = systemd.next_elapse(calendar, datetime.now(UTC))
-    first_run = next_drill_time(new) or first_run
+    systemd.next_elapse(calendar, datetime.now(UTC))  # rejects an invalid calendar
+    runs = list(islice(drill_times(new), CHECKED_RUNS))
+    _reject_frequent_outages(new, runs)
     if find_environment_secrets(inventory):
         click.echo(f"{name} is not added; its first run {_describe_outlook(new)}")
         reject_environment_secrets(inventory)
     install_schedule(new)
     save_outcome(new, NOT_YET)
-    click.echo(f"{name}: the next run is on {first_run:%a %Y-%m-%d %H:%M} UTC")
+    click.echo(f"{name}: next runs: {_format_times(runs[:3]) or 'none'}")
     click.echo(f"the next run {_describe_outlook(new)}")
+
+
+def _format_times(times: Iterable[datetime]) -> str:
+    return ", ".join(f"{time:%a %Y-%m-%d %H:%M} UTC" for time in times)
+
+
+def _reject_frequent_outages(new: DrillSchedule, runs: list[datetime]) -> None:
+    """Raise ``UsageError`` if the guard ``rested`` could refuse a run because of the one before.
+
+    Raises ``Unproven`` if runs are close together, and it is unknown what their drills take down.
+    """
+    min_gap = timedelta(hours=MIN_INTERVAL_H, seconds=new.jitter_s)
+    close_runs = next((pair for pair in pairwise(runs) if pair[1] - pair[0] <= min_gap), None)
+    if close_runs and read_outlook(new, runs[0]).takes_host_down:
+        raise UsageError(
+            f"--on {new.calendar!r} has runs too close together ({_format_times(close_runs)}); "
+            f"drills that take a host down must be more than {MIN_INTERVAL_H} hours apart"
+            + ", plus the --jitter"
+            * bool(new.jitter_s)
+        )
 
 
 def _describe_outlook(stored: DrillSchedule, *, with_notes: bool = True) -> str:
@@ -304,7 +330,8 @@ def run(name: str, timed: bool) -> None:
             click.echo(f"{name}: the drill is skipped today (--except {pause})")
             save_outcome(stored, f"skipped (--except {pause})")
             return
-        earliest = now - timedelta(seconds=MAX_DELAY_S + stored.jitter_s)
+        uptime_s = SystemClock().monotonic() - read_boot_start_s()
+        earliest = now - timedelta(seconds=min(MAX_DELAY_S + stored.jitter_s, uptime_s))
         if not systemd.elapsed_between(stored.calendar, earliest, now):
             _refuse_unless_missed(stored, now)
             missed = f"{name}: {MISSED}"
@@ -315,11 +342,7 @@ def run(name: str, timed: bool) -> None:
                 inventory, compose_message(Verdict.UNPROVEN, stored.site, missed)
             )
             raise Unproven(missed)
-    if timed and ALLOW_SELF in stored.words:  # a repeated reboot could become a boot loop
-        if has_run_since_due(stored, now):
-            click.echo(f"{name}: the drill has already run for this time, and is not repeated")
-            return
-        save_outcome(stored, describe_exit_code(Unproven.exit_code))
+        save_outcome(stored, describe_exit_code(Unproven.exit_code))  # a reboot may end this run
     started_in = Path.cwd()
     os.chdir(stored.directory)
     drills = notify.drills_directory(stored.words)

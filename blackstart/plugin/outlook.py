@@ -23,6 +23,7 @@ from pydantic import ValidationError
 from blackstart.drills.faults.base import PLAN, RESTORED_GUESTS, FaultPlan, FaultReversibility
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import DrillOptions
@@ -73,6 +74,7 @@ class RunPrecheckPlugin:
     notes: list[str] = field(default_factory=list)
     consents: list[tuple[str, str]] = field(default_factory=list)
     skipped_guards: frozenset[str] = frozenset()
+    takes_host_down: bool = False
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
@@ -82,7 +84,12 @@ class RunPrecheckPlugin:
         except BlackstartError as error:
             obstacles = (RunRefusalReason(key="error", text=str(error)),)
         notes = (*self.notes, *describe_file_matches(session.config, session.items))
-        outlook = DrillPrecheckResult(obstacles=obstacles, notes=notes, consents=(*self.consents,))
+        outlook = DrillPrecheckResult(
+            obstacles=obstacles,
+            notes=notes,
+            consents=(*self.consents,),
+            takes_host_down=self.takes_host_down,
+        )
         text = mask_record(outlook.model_dump_json())
         Path(session.config.getoption("outlook")).write_text(text, "utf-8")
         return True
@@ -116,6 +123,10 @@ class RunPrecheckPlugin:
         self, item: pytest.Item, fault: str, site: SiteDrivers
     ) -> Iterator[RunRefusalReason]:
         """Yield a drill's obstacles, and note an earlier refusal that only a drill can check."""
+        kind = kind_of(fault)
+        self.takes_host_down |= kind.reboots or (
+            kind.stops_guest and "nodes" not in kind.applies_to
+        )
         if lacks_target(item):
             text = (
                 f"consent: no target of {item.name.partition('[')[0]} has {fault} in `may_break:`"
@@ -129,6 +140,7 @@ class RunPrecheckPlugin:
         terms = replace(terms_of(item, is_unattended=True), use_consent=None)
         plan, names = _expected_plan(item, fault, site.inventory, terms)
         self.consents += plan.required_consents
+        self.takes_host_down |= bool(hosts_shut_down(plan, site.inventory))
         if _lacks_allow_self(item, site, terms, plan):
             text = f"own-path: {item.name} affects this machine; to permit that, add {ALLOW_SELF}"
             yield RunRefusalReason(key=f"{item.name} self", text=text, missing_option=ALLOW_SELF)

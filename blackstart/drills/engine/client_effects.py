@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.measurements.leases import stops_dhcp
 from blackstart.drills.faults.base import COMBINED, FaultPlan
 from blackstart.drills.faults.nas_connections import other_shares
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.parameters import PROTOCOLS

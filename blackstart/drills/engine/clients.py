@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from blackstart.drills.engine.fault_windows import failing_shares, hosts_shut_down
+from blackstart.drills.engine.fault_windows import failing_shares
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.guards.open_writes import twin_advice
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.table import kind_of

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.nas_clients import affected_mounts, interrupted_protocols
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.table import kind_of
-from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState
@@ -60,13 +60,6 @@ class FaultPlanWithTimestamps:
             context=plan.strength.context,
             failed_shares=failing_shares(plan, host, inventory, states),
         )
-
-
-def hosts_shut_down(plan: FaultPlan, inventory: Inventory) -> tuple[str, ...]:
-    """Return the nodes and guests that a fault reboots, stops or switches off."""
-    stopped = (plan.target,) if kind_of(plan.fault).stops_guest else ()
-    guests = [name for name in stopped if name in inventory.guests]
-    return impact(SimpleDisruptiveOperation(plan.nodes_down, guests), inventory).hosts
 
 
 def failing_shares(

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 
-from blackstart.drills.engine.fault_windows import hosts_shut_down
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.steady_state import describe_wait
@@ -29,6 +28,7 @@ from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.restore.judge import require_still_running
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import Deadline, wait_for

@@ -54,6 +54,7 @@ from blackstart.drills.faults.restore.judge import (
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
+from blackstart.drills.safety.guards.rest import record_outages
 from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
@@ -134,6 +135,7 @@ class DrillExecutor(DrillComponent):
                 conditions.append(arm_deadman(drill, drill.plan, self._fault_context))
             self._fault_context.enter_context(self._clock.watching_abort_conditions(*conditions))
             self._clock.raise_if_aborted()
+            record_outages(self.site, drill.options, drill.plans)
 
     def _abort_conditions(self) -> list[Condition]:
         """Return the conditions that every sleep checks until the revert."""

@@ -51,6 +51,7 @@ from blackstart.drills.safety.guards.open_writes import NoOpenWritesGuard
 from blackstart.drills.safety.guards.path import ControlPathSurvivesGuard, PowerControlGuard
 from blackstart.drills.safety.guards.practised import PassedAttendedRunsGuard
 from blackstart.drills.safety.guards.redundancy import ClustersSurviveGuard
+from blackstart.drills.safety.guards.rest import HostRestedGuard
 from blackstart.drills.safety.guards.undeclared import UndeclaredGuestsGuard
 from blackstart.drills.safety.guards.witness import PowerOnGuaranteedGuard
 from blackstart.errors import DriverError, UsageError
@@ -72,6 +73,7 @@ GUARDS: tuple[SafetyGuard, ...] = (
     TargetConsentGuard(),
     DrillsNotHaltedGuard(),
     PassedAttendedRunsGuard(),
+    HostRestedGuard(),
     NoOpenFaultsGuard(),
     GuestIdsMatchGuard(),
     SiteHealthyGuard(),
@@ -100,9 +102,9 @@ GUARDS: tuple[SafetyGuard, ...] = (
 )
 NEVER_WAIVED = frozenset(
     {"armed", "consent", "not-halted", "practised", "nothing-open", "guest-identity", "lease"}
-    | {"witness"}
+    | {"witness", "rested"}
 )
-"""The guards that cannot be waived: permission, open faults, guest identity and attendance."""
+"""The guards that cannot be waived: permission, open faults, guest identity, attendance, rest."""
 
 
 PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
@@ -111,7 +113,7 @@ PERMISSIONS = frozenset({"armed", "consent", "window", "etc-pve-backup"})
 NOT_FOR_TWINS = PERMISSIONS | {
     *("not-halted", "practised", "nothing-open", "witness", "blockers", "alerts"),
     *("busy", "storage", "open-writes", "ha-fencing", "ups", "out-of-band", "own-path"),
-    *("maas-config", "no-login"),
+    *("maas-config", "no-login", "rested"),
 }
 """The guards that a twin drill skips, because they protect only the real site.
 

@@ -22,9 +22,11 @@ class DrillPrecheckResult(Record):
     Attributes:
         later_obstacles: What admits this run, but would refuse one soon after it.
         consents: The host and fault of each consent that the drills need.
+        takes_host_down: Whether a drill is known to reboot, stop or switch off a node or guest.
     """
 
     obstacles: tuple[RunRefusalReason, ...] = ()
     notes: tuple[str, ...] = ()
     later_obstacles: tuple[RunRefusalReason, ...] = ()
     consents: tuple[tuple[str, str], ...] = ()
+    takes_host_down: bool = False

@@ -60,7 +60,8 @@ def read_outlook(schedule: DrillSchedule, due: datetime) -> DrillPrecheckResult:
     with repeating_options(inventory=schedule.inventory):
         ending = tuple(find_ending_consents(inventory, valid, schedule, RUNS_AHEAD))
     notes = (*guards.notes, *logins.notes)
-    return DrillPrecheckResult(obstacles=tuple(obstacles), notes=notes, later_obstacles=ending)
+    changes = {"obstacles": tuple(obstacles), "notes": notes, "later_obstacles": ending}
+    return guards.model_copy(update=changes)
 
 
 def _describe_variable(reference: str) -> RunRefusalReason:

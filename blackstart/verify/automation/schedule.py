@@ -130,6 +130,13 @@ def next_drill_time(schedule: DrillSchedule, after: datetime | None = None) -> d
     return due
 
 
+def drill_times(schedule: DrillSchedule) -> Iterator[datetime]:
+    """Yield the coming times of a schedule outside its pauses."""
+    due = None
+    while due := next_drill_time(schedule, due):
+        yield due
+
+
 def format_service(schedule: DrillSchedule, python: str, state: str = "") -> str:
     """Return the text of the service file.
 

@@ -11,7 +11,6 @@ from pydantic import AwareDatetime, ValidationError
 
 from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.verify.automation import systemd
 from blackstart.verify.automation.schedule import DrillSchedule
 
 OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
@@ -51,18 +50,6 @@ def last_run_time(schedule: DrillSchedule) -> datetime | None:
     """Return when the result was last saved, by a timed run or by ``schedule add``."""
     record = _read_last_run(schedule)
     return record.written if record else None
-
-
-def has_run_since_due(schedule: DrillSchedule, now: datetime) -> bool:
-    """Return whether the latest time of the calendar has had its run.
-
-    A timer can start that run again after a boot: if a power loss has erased its timestamp, or if
-    the machine has no hardware clock, and so began the boot at an earlier time of day.
-    """
-    record = _read_last_run(schedule)
-    if record is None or record.outcome == NOT_YET:
-        return False
-    return not systemd.elapsed_between(schedule.calendar, record.written, now)
 
 
 def delete_outcome(schedule: DrillSchedule) -> None:

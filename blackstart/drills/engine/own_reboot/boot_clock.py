@@ -7,8 +7,6 @@ clock or a time server confirms it on both sides. Otherwise, all times count fro
 
 from __future__ import annotations
 
-import os
-import subprocess
 import time
 from collections.abc import Collection
 from contextlib import suppress
@@ -16,8 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from blackstart.drills.safety.journal import DrillJournalEntry
+from blackstart.drivers.operating_system import has_time_server, read_boot_start_s
 from blackstart.drivers.time import SystemClock, wait_for
-from blackstart.pace import paced
 
 RTC, NTP = "rtc", "ntp"
 RTC_TIME = Path("/sys/class/rtc/rtc0/since_epoch")
@@ -68,19 +66,7 @@ def read_clock_sources() -> list[str]:
     with suppress(OSError, ValueError):
         if abs(int(RTC_TIME.read_text()) - time.time()) <= TOLERANCE_S:
             sources.append(RTC)
-    with suppress(OSError, subprocess.SubprocessError):
-        command = ["timedatectl", "show", "--property=NTPSynchronized", "--value"]
-        result = subprocess.run(command, capture_output=True, timeout=paced(10.0), check=False)
-        sources += [NTP] * (result.stdout.strip() == b"yes")
-    return sources
-
-
-def read_boot_start_s() -> float:
-    """Return when process 1 started, in monotonic time. Only in a container is it far from 0."""
-    with suppress(OSError):
-        ticks = Path("/proc/1/stat").read_text().rpartition(")")[2].split()[19]
-        return int(ticks) / os.sysconf("SC_CLK_TCK")
-    return 0.0
+    return sources + [NTP] * has_time_server()
 
 
 def measure_gap(rebooting: DrillJournalEntry, began_at: float, shutdown_record: str) -> RebootGap:
