@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from blackstart.errors import ScenarioError, Unproven, format_location, scenario_error
+from blackstart.plugin.file_matches import find_other_faults
 from blackstart.plugin.old_fixtures import current_name, name_in_use
 from blackstart.plugin.pytest_private import fixture_definitions
 from blackstart.runtime.signals import signals_as_interrupts
@@ -41,6 +42,15 @@ class ScenarioResultPlugin:
 
     def __init__(self, planned: Inventory | None) -> None:
         self._planned = planned
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_collection_modifyitems(
+        self, config: pytest.Config, items: list[pytest.Item]
+    ) -> None:
+        """Keep ``-k`` from selecting another kind of fault by the name of its file."""
+        if others := find_other_faults(config, items):
+            config.hook.pytest_deselected(items=others)
+            items[:] = [item for item in items if item not in others]
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         """Cache the source of all scenarios now, because a file may be edited during the run."""
