@@ -17,6 +17,7 @@ from blackstart.cli.site import RACK_SITE, is_given, require_site
 from blackstart.connect.locate import enter_location, location_of
 from blackstart.connect.wiring import connect
 from blackstart.drills.engine.recover import FaultRevertResult, LeftoverFaultReverter
+from blackstart.drills.safety.guards.identity import with_confirmed_guests
 from blackstart.drills.safety.halt import format_halt
 from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
@@ -155,7 +156,11 @@ def _revert_open_faults(
         ) as site,
     ):
         recovering = LeftoverFaultReverter(
-            site, drills, lease_directory(), lambda text: aside.queue_line(f"  {text}"), owner
+            with_confirmed_guests(site),
+            drills,
+            lease_directory(),
+            lambda text: aside.queue_line(f"  {text}"),
+            owner,
         )
         done = recovering.run()
         strays = recovering.leftover_deadman_files(done)
@@ -276,7 +281,8 @@ def _run_on_hosts(
         with connect(inventory) as site:
             if site.background_runner is None:
                 return {}
-            client = HostLeaseClient(site.runner, controller_id(inventory.site, lease_directory()))
+            runner = with_confirmed_guests(site).runner
+            client = HostLeaseClient(runner, controller_id(inventory.site, lease_directory()))
             return client.run_all(hosts, operation, **values)
     except BlackstartError as error:
         return {", ".join(hosts): HostLeaseStatus(responded=False, error=mask(str(error)))}

@@ -8,7 +8,10 @@ import math
 import os
 import shlex
 import signal
+from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -16,12 +19,15 @@ from click.testing import CliRunner
 from blackstart.cli.main import blackstart
 from blackstart.drills.faults.base import PLAN as PLAN_ADAPTER
 from blackstart.drills.faults.reboot import reboot
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.journal import DrillJournal, read
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import lease_directory
-from blackstart.drivers.base import SiteDrivers
+from blackstart.drivers.base import CommandResult, SiteDrivers
+from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import SimulatedSiteState
+from tests.support.sites.container_guests import container_site
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 
@@ -265,3 +271,38 @@ def test_recover_continues_after_sighup(
     before = signal.getsignal(signal.SIGHUP)
     assert typed("recover")[0] == 0
     assert signal.getsignal(signal.SIGHUP) is before
+
+
+@pytest.mark.usefixtures("here")
+@pytest.mark.parametrize(
+    ("config", "is_entered"),
+    [
+        (observed({"net0": "name=eth0,hwaddr=BC:24:11:00:00:01"}), True),
+        (observed({"net0": "name=eth0,hwaddr=BC:24:11:00:00:99"}), False),
+        (unavailable(), False),
+    ],
+    ids=["declared", "reused-id", "unreadable"],
+)
+def test_recover_enters_only_a_confirmed_container(monkeypatch, config, is_entered):
+    site = site_of(SimulatedSiteState(container_site("service-stop: {until: 2099-12-31}")))
+    changes = {"config": config, "interfaces": unavailable()}
+    facts = {"dns": site.guests.observe()["dns"].model_copy(update=changes)}
+    hosts = []
+
+    def run(host, *_, **__):
+        hosts.append(host)
+        return CommandResult(0, "", "")
+
+    runner = SimpleNamespace(run=run, forget=lambda _: None)
+    site = replace(
+        site,
+        runner=runner,
+        background_runner=runner,
+        deadmen=DeadManTimerDriver(runner),
+        guests=SimpleNamespace(observe=lambda: facts),
+    )
+    monkeypatch.setattr("blackstart.cli.recover.connect", lambda *_, **__: nullcontext(site))
+    _, output = typed("recover")
+    assert "pve" in hosts
+    assert ("dns" in hosts) == is_entered
+    assert ("dns was not entered" in output) != is_entered

@@ -2,19 +2,87 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from threading import Lock
+
+from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.model.hypervisors.guest_ids import GuestIdentity, guest_id_and_tool
+from blackstart.drivers.base import CommandResult, SiteDrivers
+from blackstart.errors import Unreachable
+from blackstart.model.hypervisors.guest_access import enterable_containers
+from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.hypervisors.guest_network import nic_macs
-from blackstart.model.site.inventory import Guest
+from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import declared_node
 from blackstart.model.snapshots.facts import GuestFacts
 
 _BY_HYPERVISOR = ("guest-stop", "containers-lost", "guest-reboot")
 """The faults that a node carries out, and that affect nothing but the guest."""
+
+
+def identity_error(inventory: Inventory, name: str, facts: GuestFacts | None) -> str:
+    """Return why a guest's id is not known to belong to the declared guest, or an empty string.
+
+    Names often differ between hypervisor and inventory, so they only count for a guest without a
+    NIC.
+    """
+    identity, declared = guest_id_and_tool(inventory, name), inventory.guests[name]
+    if facts is None or not _is_readable(facts):
+        error = facts.config.error if facts is not None else "no data"
+        label = f"{identity.tool.noun} {identity.id}"
+        return f"could not confirm that {label} is the guest {name} ({error})"
+    config = facts.config.value or {}
+    macs = {*nic_macs(config), *(mac.lower() for mac in facts.interfaces.value or {})}
+    hostname = config.get("name") or config.get("hostname") or ""
+    if declared.mac in macs or (not macs and hostname.lower() in {name, *declared.names}):
+        return ""
+    return (
+        f"{identity.tool.kind} {identity.id} is not {name} ({declared.mac}) but "
+        f"{hostname or 'a guest without a name'} ({', '.join(sorted(macs)) or 'no NIC'})"
+    )
+
+
+def _is_readable(facts: GuestFacts | None) -> bool:
+    return facts is not None and (facts.config.known or facts.interfaces.known)
+
+
+class ConfirmedGuestRunner:
+    """A ``CommandRunner`` that enters a container by its id only once its identity is confirmed."""
+
+    def __init__(self, site: SiteDrivers) -> None:
+        self._site = site
+        self._containers = enterable_containers(site.inventory)
+        self._facts: dict[str, GuestFacts] = {}
+        self._lock = Lock()
+
+    def run(
+        self, host: str, command: str, *, timeout_s: float, stdin: str | None = None
+    ) -> CommandResult:
+        """Run a command. An unconfirmed container is ``Unreachable``."""
+        if host in self._containers:
+            with self._lock:
+                if not _is_readable(self._facts.get(host)):  # its node may have booted since
+                    self._facts = dict(self._site.guests.observe())
+                error = identity_error(self._site.inventory, host, self._facts.get(host))
+            if error:
+                raise Unreachable(f"{host} was not entered: {error}")
+        return self._site.runner.run(host, command, timeout_s=timeout_s, stdin=stdin)
+
+    def forget(self, host: str) -> None:
+        """Drop the connection to a host."""
+        self._site.runner.forget(host)
+
+
+def with_confirmed_guests(site: SiteDrivers) -> SiteDrivers:
+    """Return drivers that enter no unconfirmed container, for commands that run no guards."""
+    runner = ConfirmedGuestRunner(site)
+    if isinstance(site.deadmen, DeadManTimerDriver):  # simulated timers run no commands
+        site = replace(site, deadmen=DeadManTimerDriver(runner))
+    return replace(site, runner=runner)
 
 
 class GuestIdsMatchGuard:
@@ -25,8 +93,7 @@ class GuestIdsMatchGuard:
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse if a guest's kind or MAC address differs from the inventory.
 
-        Names often differ between hypervisor and inventory, so they only count for a guest without
-        a NIC. An unreadable guest that is not the target is left to the ``healthy`` guard.
+        An unreadable guest that is not the target is left to the ``healthy`` guard.
         """
         inventory, target = request.site.inventory, request.plan.target
         guests = inventory.guests
@@ -34,15 +101,9 @@ class GuestIdsMatchGuard:
         wrong: list[str] = []
         for name in touched:
             facts = request.facts.guests.get(name)
-            if facts is not None and (facts.config.known or facts.interfaces.known):
-                wrong += self._identity_mismatches(
-                    name, guest_id_and_tool(inventory, name), guests[name], facts
-                )
-            elif name == target:
-                error = facts.config.error if facts is not None else "no data"
-                own = guest_id_and_tool(inventory, name)
-                called = f"{own.tool.noun} {own.id}"
-                wrong.append(f"could not confirm that {called} is the guest {name} ({error})")
+            error = identity_error(inventory, name, facts)
+            if error and (name == target or _is_readable(facts)):
+                wrong.append(error)
         if target in guests:
             wrong += self._node_mismatches(request)
         if wrong:
@@ -52,20 +113,6 @@ class GuestIdsMatchGuard:
             if touched
             else "no guest is affected"
         )
-
-    def _identity_mismatches(
-        self, name: str, own: GuestIdentity, declared: Guest, facts: GuestFacts
-    ) -> list[str]:
-        config = facts.config.value or {}
-        seen = {*nic_macs(config), *(mac.lower() for mac in facts.interfaces.value or {})}
-        called = config.get("name") or config.get("hostname") or ""
-        if declared.mac in seen or (not seen and called.lower() in {name, *declared.names}):
-            return []
-        has = ", ".join(sorted(seen)) or "no NIC"
-        return [
-            f"{own.tool.kind} {own.id} is not {name} ({declared.mac}) but "
-            f"{called or 'a guest without a name'} ({has})"
-        ]
 
     def _node_mismatches(self, request: SafetyGuardContext) -> list[str]:
         """Check the target's node. Its consent covers only its declared node's other guests."""
