@@ -107,6 +107,8 @@ def _host_problems(
     parts = {*kinds, *(("proxmox-backup-client", "rsync") if "vzdump" in kinds else ())}
     reported = set()
     for work in seen.value:
+        if work.kind is JobInterruptionEffect.INHIBITOR and host not in reach.impact.hosts:
+            continue
         effect, reason = _effect_on_work(reach, host, work)
         is_repeated = work.name in parts or work.name in reported
         reported.add(work.name)

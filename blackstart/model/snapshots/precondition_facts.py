@@ -41,6 +41,8 @@ class JobInterruptionEffect(StrEnum):
     """A reboot of its host leaves it half done, as with an upgrade."""
     TRANSFER = "transfer"
     """A reboot of its host, or of the other end, aborts it, as with a backup."""
+    INHIBITOR = "inhibitor"
+    """It has asked systemd to block a shutdown of its host, and concerns nothing else."""
 
 
 class RunningHostJob(Record):

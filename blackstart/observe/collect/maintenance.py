@@ -2,7 +2,8 @@
 
 Absence is proven by the kernel: without the loaded module there is no array and no pool. Missing
 disks are read as for the checks (``host.storage``); the guards add error counters.
-Formats: proc_locks(5), the kernel's dm-raid, zpool-status(8), btrfs-device(8).
+Formats: proc_locks(5), the kernel's dm-raid, zpool-status(8), btrfs-device(8),
+org.freedesktop.login1(5).
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from blackstart.model.snapshots.precondition_facts import (
     StorageHealth,
 )
 from blackstart.model.values.ip_addresses import canonical_address
+from blackstart.model.values.printable import printable
 from blackstart.observe.clusters.kinds.md_array import ARRAYS
 from blackstart.observe.collect.host.storage import POOLS
 from blackstart.pace import paced
@@ -45,6 +47,7 @@ WORK = (
     builtin_section("programs", _SH("programs")),
     shell_section("packages", 5, _SH("packages")),
     only_if_installed(shell_section("snaps", 8, _SH("snaps")), "snap", ":"),
+    shell_section("inhibitors", 8, _SH("inhibitors")),
     shell_section("lvm", 8, _DM),
     shell_section("zfs", 8, _ZFS_WORK),
     shell_section("btrfs", 8, _SH("btrfs", QUESTION="scrub status")),
@@ -71,6 +74,8 @@ _DM_RAID = re.compile(r"^(.+): \d+ \d+ raid \S+ \d+ \S+ \S+ (\S+)")
 _SNAP_REGISTRATION = "Initialize device"
 """The change that registers a host with the store. Without the internet, it never ends."""
 _SNAP_CHANGE = re.compile(r"\d+ +(?:Do|Doing|Abort|Undo|Undoing) +\S+ +\S+ +(.+)")
+# "WHAT" "WHO" "WHY" "MODE" UID PID, with the escapes of C.
+_INHIBITOR = re.compile(r'"((?:[^"\\]|\\.)*)" ' * 4 + r"\d+ (\d+)")
 _ZFS_WORK_LINE = re.compile(r"^\s*(?:scan|remove|expand): (.+?) in progress since")
 _ZFS_DEVICE = re.compile(r"^(\S+)\s+([A-Z]+)\s+(\S+)\s+(\S+)\s+(\S+)")
 _POOL_DAMAGE = {
@@ -147,6 +152,7 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningHostJo
         for change in filter(None, map(_SNAP_CHANGE.match, lines["snaps"]))
         if change[1] != _SNAP_REGISTRATION
     ]
+    found += _inhibitor_work(lines["inhibitors"])
     found += [
         _storage_work(volume[2], volume[1])
         for volume in map(_DM_RAID.match, lines["lvm"])
@@ -161,6 +167,23 @@ def parse_running_maintenance(lines: Mapping[str, Lines]) -> tuple[RunningHostJo
     if _is_btrfs_scrubbing(lines):
         found.append(_storage_work("scrub", "btrfs"))
     return tuple(found)
+
+
+def _inhibitor_work(lines: Lines) -> Iterator[RunningHostJob]:
+    """Yield the locks that block a shutdown.
+
+    Root may ignore ``block`` up to systemd 256, and ``block-weak`` from 257, but both protect work.
+    """
+    for operations, holder, reason, mode, pid in _INHIBITOR.findall("".join(lines)):
+        if "shutdown" in operations.split(":") and mode in ("block", "block-weak"):
+            text = f"{holder} (pid {pid}) blocks a shutdown: {reason}".encode()
+            yield RunningHostJob(
+                name=f"inhibitor/{holder}",
+                text=printable(
+                    text.decode("unicode_escape").encode("latin-1").decode(errors="replace")
+                ),
+                kind=JobInterruptionEffect.INHIBITOR,
+            )
 
 
 def _storage_work(action: str, subject: str, *, is_resumable: bool = True) -> RunningHostJob:

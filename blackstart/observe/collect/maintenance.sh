@@ -63,6 +63,13 @@ changes=$(LC_ALL=C snap changes --abs-time 2>&1) || case $changes in
 esac
 printf '%s\n' "$changes"
 
+#: inhibitors
+# logind keeps a file for each lock. A query would start it if it is not running.
+[ -n "$(ls /run/systemd/inhibit 2>/dev/null)" ] || exit 0
+systemctl is-active --quiet systemd-logind.service || exit 0
+busctl call org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager \
+    ListInhibitors
+
 #: btrfs
 none=yes
 while read -r source target fstype rest; do

@@ -148,6 +148,8 @@ ALLOWED["$program"] += r"|"  # a variant of iptables-save, without arguments
 # Open files on shares, services, storage health and DHCP clients.
 ALLOWED |= {"sleep": r"\d+", "dmesg": r"", "smbstatus": r"(--json)?"}
 ALLOWED["ss"] += r"|-Htnp|-tlnp sport = :2049|-tin state established \( [^()]* \)"
+ALLOWED["ss"] += r"|-tuan \( [^()]* \)"
+ALLOWED["busctl"] = r"call org.freedesktop.login1 \S+ \S+ +ListInhibitors"
 ALLOWED["ip"] += r"|-o address|-j address show"
 ALLOWED["find"] += r"|\$@ -xdev -maxdepth 5 \( \$\{inodes# -o\} \) -exec stat -c %i %n \{\} ;"
 ALLOWED["sed"] += r"|s/\^/\w+ /( /\S+)?|" + re.escape(r"s/\\/\\0/g")

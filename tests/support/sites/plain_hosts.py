@@ -65,6 +65,6 @@ def plain(machine: Host, name: str) -> None:
     own = {"own_name": said["own_name"].replace("a1", name), "files": "\nfile ".join(files)}
     local = [line for line in said["mounted"].splitlines() if " nfs4 " not in line]
     quiet = dict.fromkeys(("kinds", "md", "programs", "packages", "lvm", "zfs", "btrfs"), "")
-    quiet |= {"ceph": "absent", "snaps": ""}
+    quiet |= {"ceph": "absent", "snaps": "", "inhibitors": ""}
     ports = "00000000:0016\n00000000:0050"
     machine.says({**quiet, **own, "mounted": "\n".join(local), "listeners": ports})

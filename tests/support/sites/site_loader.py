@@ -101,6 +101,7 @@ def host(name: str, address: str, path: Path) -> dict[str, ScriptSectionOutput]:
     return {
         **{section: ScriptSectionOutput((line,)) for section, line in state.items()},
         **dict.fromkeys(("programs", "packages", "snaps", "zfs", "btrfs"), ScriptSectionOutput()),
+        "inhibitors": ScriptSectionOutput(),
         **{
             section.name: ScriptSectionOutput((ABSENT,))
             for section in cluster_sections(within_host=False)

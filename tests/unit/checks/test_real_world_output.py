@@ -35,7 +35,7 @@ from tests.support.sites.guest_addresses import (
 )
 
 NOTHING = {"arrays": (), "pools": (), **dict.fromkeys(("lvm", "zfs", "btrfs", "ceph"), (ABSENT,))}
-IDLE = {**NOTHING, "programs": (), "packages": (), "snaps": ()}
+IDLE = {**NOTHING, "programs": (), "packages": (), "snaps": (), "inhibitors": ()}
 POOL = """\
   pool: tank
  state: {state}

@@ -14,13 +14,18 @@ from blackstart.drills.safety.guards.base import (
     unreadable_refusal,
 )
 from blackstart.drills.safety.guards.redundancy import refuse_unless_intact
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.model.hosts.ups_status import ups_queries
+from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
 from blackstart.model.site.hosting import dhcp_hosts, maas_hosts
 from blackstart.model.site.without_ssh import nodes_without_login
 
 
 class NoMaintenanceRunningGuard:
-    """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running."""
+    """Requires that no backup, migration, snapshot, scrub, resilver or upgrade is running.
+
+    A shutdown inhibitor counts only on a host that the fault shuts down.
+    """
 
     name = "busy"
 
@@ -39,7 +44,9 @@ class NoMaintenanceRunningGuard:
         ]
         inspected = (*_nodes_to_inspect(request), *inside)
         hosts = request.read_hosts(self.name, site.circumstances.running_maintenance, inspected)
-        problems = work_problems(BlastRadius(request.impact), tasks, hosts)
+        placed = request.impact.inventory
+        down = SimpleDisruptiveOperation(blast_radius=hosts_shut_down(request.plan, placed))
+        problems = work_problems(BlastRadius(impact(down, placed)), tasks, hosts)
         if busy := [*(problem.text for problem in problems), *_interrupted_deployments(request)]:
             return (
                 f"maintenance may be running: {'; '.join(busy)}; wait for it to finish, then try "

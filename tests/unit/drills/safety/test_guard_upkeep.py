@@ -99,6 +99,14 @@ class TestBusy:
         asked = under(request_for(tmp_path), at_work={host: working("scrub of pool tank")})
         assert f"{host}: scrub of pool tank" in refusal("busy", asked)
 
+    def test_inhibitor_counts_only_on_a_host_that_is_shut_down(self, tmp_path: Path) -> None:
+        job = RunningHostJob(name="backup", text="backup", kind=JobInterruptionEffect.INHIBITOR)
+        on_target = under(request_for(tmp_path, cut=False), at_work={"a1": observed((job,))})
+        assert answer("busy", on_target).blocks_drill
+        restart = planned(on_target, fault="service-restart", nodes_down=())
+        assert not answer("busy", restart).blocks_drill
+        assert not answer("busy", under(on_target, at_work={"a2": observed((job,))})).blocks_drill
+
     def test_apt_running_in_an_unaffected_guest_does_not_block_a_drill(
         self, tmp_path: Path
     ) -> None:

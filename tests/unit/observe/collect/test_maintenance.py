@@ -33,7 +33,7 @@ from tests.support.hosts.local_runner import LocalRunner, ScriptedRunner, tool
 from tests.support.sites.site_loader import Runner
 
 NOTHING = {"arrays": (), "pools": (), **dict.fromkeys(("lvm", "zfs", "btrfs"), (ABSENT,))}
-IDLE = {**NOTHING, "programs": (), "packages": (), "snaps": ()}
+IDLE = {**NOTHING, "programs": (), "packages": (), "snaps": (), "inhibitors": ()}
 NO_WAIT = SimpleNamespace(sleep=lambda _: None)
 MD_SOUND = """\
 Personalities : [raid1] [raid6]
@@ -370,6 +370,29 @@ class TestScripts:
         tool(tmp_path, "systemctl", f"exit {systemctl}")
         tool(tmp_path, "snap", f"echo error: {message} >&2; exit 1")
         assert bool(self.asked(moved(WORK, "snaps"), tmp_path)[1]) is is_unknown
+
+    @pytest.mark.parametrize(
+        ("operations", "mode", "blocks"),
+        [
+            ("shutdown:sleep:idle", "block", True),
+            ("shutdown", "block-weak", True),
+            ("shutdown", "delay", False),
+            ("sleep:handle-power-key", "block", False),
+        ],
+    )
+    def test_only_an_inhibitor_that_blocks_a_shutdown_is_work(
+        self, tmp_path: Path, operations: str, mode: str, blocks: bool
+    ) -> None:
+        (tmp_path / "reply").write_text(
+            'a(ssssuu) 2 "sleep" "NetworkManager" "shutdown of networks" "delay" 0 5 '
+            rf'"{operations}" "backup" "of \"B\303\274ro\"" "{mode}" 0 77'
+        )
+        tool(tmp_path, "systemctl", "exit 0")
+        tool(tmp_path, "busctl", f"cat {tmp_path}/reply")
+        section = moved(WORK, "inhibitors", ("/run/systemd/inhibit", tmp_path))
+        output, _ = self.asked(section, tmp_path)
+        expected = ('backup (pid 77) blocks a shutdown: of "Büro"',) if blocks else ()
+        assert describe_work({**IDLE, "inhibitors": output}) == expected
 
     def test_a_real_process_is_seen(self, tmp_path: Path) -> None:
         program = tmp_path / "restic"
