@@ -52,6 +52,7 @@ REBOOT_COMMAND = "reboot_command"
 RESTORED_GUESTS = "restored_guests"
 SERVED_PROTOCOLS = "serves"
 SERVICE = "service"
+SHARE_PROTOCOLS = "share_protocols"
 SWITCHES = "switches"
 INTERNET_CUT = "internet"  # this and the next are in ``FaultPlan.state_before``
 UNDECLARED = "undeclared"
@@ -156,6 +157,11 @@ class FaultPlan:
     def served_protocols(self) -> tuple[str, ...]:
         """What the service was found to serve (``dns``, ``dhcp``), if it was chosen for that."""
         return tuple(self.parameters.get(SERVED_PROTOCOLS, ()))
+
+    @property
+    def share_protocols(self) -> tuple[str, ...]:
+        """What the processes of the ``stopped_services`` were found to serve: ``nfs``, ``smb``."""
+        return tuple(self.parameters.get(SHARE_PROTOCOLS, ()))
 
     @property
     def targeted_services(self) -> tuple[str, ...]:

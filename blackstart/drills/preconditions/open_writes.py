@@ -7,9 +7,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_address
 from pathlib import PurePosixPath
+from typing import Literal
 
 from blackstart.model.faults.table import ShareScope
 from blackstart.model.hosts.open_writes import (
+    Content,
     FileOpenForWriting,
     HostShareWrites,
     NasClientOpenFile,
@@ -44,7 +46,8 @@ class PlannedShareOutage:
 
     ``mounts`` are the declared mounts that it affects. ``is_long`` says that it may last longer
     than ``MAX_HARD_WAIT_S``. ``stall_s`` is how long a write may wait. ``pod_servers`` has the
-    address and protocol of each server that the target's pods lose.
+    address and protocol of each server that the target's pods lose. ``down`` has the names and
+    addresses of the machines that go down too, whose writes end anyway.
     """
 
     scope: ShareScope
@@ -54,28 +57,37 @@ class PlannedShareOutage:
     is_long: bool
     stall_s: float = 0.0
     pod_servers: frozenset[tuple[str, str]] = frozenset()
+    down: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True)
 class OpenWriteRiskAnalyzer:
-    """The rules, applied to one outage and the hosts that could be read."""
+    """The rules, applied to one outage and the hosts that could be read.
+
+    ``writers`` selects what is reported: only the disks, images and databases that were
+    ``identified``, also each ``suspect`` write that may be to one, or ``all`` writes.
+    """
 
     inventory: Inventory
     outage: PlannedShareOutage
     hosts: Mapping[str, HostShareWrites]
+    writers: Literal["identified", "suspect", "all"] = "suspect"
 
     def on_clients(self) -> Iterator[str]:
         """Describe the disks, images and databases whose writes would fail or time out."""
         for host, writes in self.hosts.items():
             groups: dict[tuple[str, ShareMount], list[FileOpenForWriting]] = {}
-            for file in writes.files:
-                if file.content is not None and self._is_interrupted(host, file.mount):
+            for file in () if host in self.outage.down else writes.files:
+                is_reported = self._reports(file.content) and (
+                    file.content is not None or self.writers == "all"
+                )
+                if is_reported and self._is_interrupted(host, file.mount):
                     groups.setdefault((file.holder.partition(" (")[0], file.mount), []).append(file)
             for (_, mount), files in groups.items():
                 if (risk := self._risk_on(mount, files)) is not None:
                     file = min(files, key=lambda file: file.content == "unidentified file")
                     yield (
-                        f"{host}: {file.holder} has the {file.content} {file.path}"
+                        f"{host}: {file.holder} has the {file.content or 'file'} {file.path}"
                         f"{_and_more(len(files))} open for writing on {mount.path} "
                         f"({mount.source}, {mount.mode}), {risk}"
                     )
@@ -84,14 +96,15 @@ class OpenWriteRiskAnalyzer:
         """Describe the writes that only the server knows of."""
         by_client: dict[tuple[str, ShareProtocol], list[NasClientOpenFile]] = {}
         for file in self._served.files:
-            if self._is_withdrawn(file) and self._is_unaccounted(file):
+            is_reported = self._reports(file.content) and file.client not in self.outage.down
+            if is_reported and self._is_withdrawn(file) and self._is_unaccounted(file):
                 by_client.setdefault((file.client, file.protocol), []).append(file)
         for (client, protocol), files in by_client.items():
             yield (
                 f"{self._describe_client(client)} has {files[0].path}{_and_more(len(files))} open "
                 f"for writing on {self.outage.target} over {protocol.upper()}"
             )
-        for client, protocol in self._uploaders():
+        for client, protocol in self._uploaders() if self._reports(None) else ():
             if (client, protocol) not in by_client:
                 yield (
                     f"{self._describe_client(client)} is writing to {self.outage.target} over "
@@ -99,7 +112,12 @@ class OpenWriteRiskAnalyzer:
                 )
         known = {file.inode for writes in self.hosts.values() for file in writes.files}
         locks = [lock for lock in self._served.locks if lock.inode not in known]
-        if locks := [lock for lock in locks if self._is_withdrawn(lock)]:
+        # A lock does not name its client, which may therefore be one that goes down.
+        if self.writers == "identified" and self._has_nfs_client_down:
+            return
+        if locks := [
+            lock for lock in locks if self._reports(lock.content) and self._is_withdrawn(lock)
+        ]:
             suspects = " or ".join(traffic.client for traffic in self._foreign_traffic("nfs"))
             yield (
                 f"{self._describe_client(suspects)} has an NFSv3 write lock on {locks[0].path}"
@@ -109,19 +127,28 @@ class OpenWriteRiskAnalyzer:
     def unlisted_clients(self) -> Iterator[str]:
         """Describe the clients whose open files neither they nor the server can list.
 
-        An undeclared machine counts only if no mount is declared.
+        An undeclared machine counts only if no mount is declared, or among ``all`` writers.
         """
         machines = address_map(self.inventory)
         for protocol, client in self._served.unlisted:
             if protocol not in self.outage.protocols or self._host_at(client) is not None:
                 continue
-            if machines.machine_at(client) or not self.outage.mounts:
+            counts = self.writers == "all" or machines.machine_at(client) or not self.outage.mounts
+            if counts and client not in self.outage.down:
                 uses_nfs4 = protocol == "nfs" and client in self._served.nfs4_clients
                 reason = MAYBE_NCONNECT if uses_nfs4 else UNLISTED_BECAUSE[protocol]
                 yield (
                     f"{self._describe_client(client)} may have files open for writing that "
                     f"{self.outage.target} cannot list, {reason}"
                 )
+
+    def _reports(self, content: Content | None) -> bool:
+        return self.writers != "identified" or content not in (None, "unidentified file")
+
+    @property
+    def _has_nfs_client_down(self) -> bool:
+        clients = (traffic.client for traffic in self._served.traffic if traffic.protocol == "nfs")
+        return not self.outage.down.isdisjoint(clients)
 
     def _risk_on(self, mount: ShareMount, files: list[FileOpenForWriting]) -> str | None:
         if mount.mode != "hard":
@@ -162,7 +189,7 @@ class OpenWriteRiskAnalyzer:
     def _is_server_address(self, client: str, address: str) -> bool:
         """Return whether ``client`` reaches the server at an address; an unknown one may."""
         if not address:
-            return True
+            return self.writers != "identified"
         if ip_address(address).is_loopback or address in self._addresses_of(client):
             return client == self.outage.target
         return address in self._addresses_of(self.outage.target)
@@ -207,6 +234,7 @@ class OpenWriteRiskAnalyzer:
             traffic
             for traffic in self._served.traffic
             if traffic.protocol == protocol and self._host_at(traffic.client) is None
+            if traffic.client not in self.outage.down
         ]
 
     def _uploaders(self) -> Iterator[tuple[str, ShareProtocol]]:

@@ -1,5 +1,6 @@
 """Records of the files that are open for writing on NFS and SMB shares."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Literal
 
@@ -107,8 +108,8 @@ class HostShareWrites(Record):
 
 @dataclass(frozen=True, slots=True)
 class FileServerQuery:
-    """The file server to query and its protocols. ``needs_paths`` adds a search for open files."""
+    """The file servers to query, and their protocols. ``needs_paths`` searches for open files."""
 
-    host: str
+    hosts: Collection[str]
     protocols: frozenset[ShareProtocol]
     needs_paths: bool = False

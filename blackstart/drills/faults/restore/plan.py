@@ -14,6 +14,7 @@ from pydantic import ValidationError
 from blackstart.drills.faults.base import (
     AFFECTED,
     NOTICES,
+    SHARE_PROTOCOLS,
     FaultPlan,
     FaultReversibility,
     manual_command,
@@ -40,6 +41,8 @@ from blackstart.observe.services.effects import (
     why_not_restorable,
 )
 from blackstart.observe.services.model import HostService, HostServices, key_of
+
+_FILE_SERVER_PROGRAMS = {"ganesha.nfsd": "nfs", "smbd": "smb", "smbd[master]": "smb"}
 
 
 def with_side_effects(
@@ -92,6 +95,9 @@ def with_side_effects(
     if wanted := ", ".join(stopped_wants(services, requirements)):
         notices.append(f"systemd will also start these stopped units, which are wanted: {wanted}")
     affected = sorted(service.key for service in requirements)
+    programs = {program for service in requirements for program in service.programs}
+    if protocols := {_FILE_SERVER_PROGRAMS[name] for name in programs & {*_FILE_SERVER_PROGRAMS}}:
+        plan = plan.with_parameters({SHARE_PROTOCOLS: sorted(protocols)})
     return replace(
         plan.with_parameters({AFFECTED: affected, NOTICES: notices}),
         blast_radius=tuple(dict.fromkeys((*plan.blast_radius, *labels))),

@@ -1,9 +1,11 @@
-"""The guard that keeps an outage of a NAS from corrupting data."""
+"""The guard that keeps an outage of a file server from corrupting data."""
 
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
 from dataclasses import replace
+from typing import get_args
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.nas_clients import (
@@ -11,6 +13,7 @@ from blackstart.drills.faults.nas_clients import (
     interrupted_protocols,
     is_confirmed_at_server,
 )
+from blackstart.drills.faults.nas_servers import NFS_UNITS, SMB_UNITS
 from blackstart.drills.preconditions.open_writes import (
     MAX_HARD_WAIT_S,
     OpenWriteRiskAnalyzer,
@@ -23,11 +26,15 @@ from blackstart.drills.safety.guards.base import (
     unreadable_refusal,
 )
 from blackstart.drills.safety.guards.internet import refuse_remote_writes
+from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.safety.scenario_id import select_scenario
 from blackstart.model.faults.stalls import client_stall_s
 from blackstart.model.faults.table import ShareScope, kind_of
-from blackstart.model.hosts.open_writes import FileServerQuery
+from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites, ShareProtocol
+from blackstart.model.hypervisors.guest_access import enterable_containers
+from blackstart.model.network.address_map import address_map
+from blackstart.model.site.hosting import nas_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
@@ -45,13 +52,13 @@ class NoOpenWritesGuard:
             return refuse_remote_writes(request, cut)
         scope = kind_of(request.plan.fault).interrupts_shares
         if scope is None:
-            return SafetyGuardApproval("the fault is not an outage of a NAS")
+            return self._refuse_shutdown(request)
         inventory, outage = request.site.inventory, _outage_of(request, scope)
         required = dict.fromkeys([outage.target, *(mount.host for mount in outage.mounts)])
         hosts, query = list(required), None
         if scope != "client":
             hosts += [host for host in _hosts_with_login(inventory) if host not in required]
-            query = FileServerQuery(outage.target, outage.protocols, needs_paths=scope == "exports")
+            query = FileServerQuery([outage.target], outage.protocols, scope == "exports")
         facts = request.site.circumstances.open_writes(hosts, query)
         # Any other host that cannot be read is judged by the server, like an undeclared client.
         readable = {host: fact.value for host, fact in facts.items() if fact.value is not None}
@@ -64,32 +71,71 @@ class NoOpenWritesGuard:
         ]
         unknown += rules.unlisted_clients()
         if risks or unknown:
-            return self._refusal(request, rules, risks, unknown)
+            seconds = None if unknown else _longest_safe_duration_s(request.plan, rules)
+            return self._refusal(request, risks, unknown, seconds)
         clients = f", and {outage.target} reports no other client that writes" if query else ""
         return SafetyGuardApproval(
             f"no disk image or database is at risk on {', '.join(readable)}{clients}"
         )
 
+    def _refuse_shutdown(self, request: SafetyGuardContext) -> GuardResult:
+        """Judge a fault that takes file servers down with their machines or services.
+
+        Only a write that was seen refuses it; what cannot be read is a gap.
+        """
+        plan, inventory = request.plan, request.impact.inventory
+        down = hosts_shut_down(plan, inventory)
+        protocols = frozenset(get_args(ShareProtocol)) if down else _stopped_protocols(plan)
+        if not protocols:
+            return SafetyGuardApproval("the fault takes no file server down")
+        servers, logins = down or (plan.target,), _hosts_with_login(inventory)
+        containers = [name for name in enterable_containers(inventory) if name in servers]
+        query = FileServerQuery(servers, protocols)
+        facts = request.site.circumstances.open_writes([*logins, *containers], query)
+        readable = {host: fact.value for host, fact in facts.items() if fact.value is not None}
+        risks: list[str] = []
+        gaps: list[str] = []
+        for server in servers:
+            outage = _shutdown_of(request, server, protocols, down, readable)
+            rules = OpenWriteRiskAnalyzer(inventory, outage, readable)
+            if not kind_of(plan.fault).may_lose_data:
+                rules = replace(rules, writers="identified")
+            risks += (*rules.on_clients(), *rules.on_server())
+            rules = replace(rules, writers="all")
+            gaps += (*rules.on_clients(), *rules.on_server(), *rules.unlisted_clients())
+            if server not in readable and server in {*logins, *nas_hosts(inventory)}:
+                reason = facts[server].error if server in facts else "it has no login"
+                gaps.append(f"the clients of {server} could not be listed ({reason})")
+        if risks:
+            return self._refusal(request, risks, [])
+        evidence = f"no disk image or database was seen at risk on a share of {', '.join(servers)}"
+        if gaps:
+            return SafetyGuardApproval(f"{evidence}, but {_list(gaps)}", is_unproven=True)
+        return SafetyGuardApproval(evidence)
+
     def _refusal(
         self,
         request: SafetyGuardContext,
-        rules: OpenWriteRiskAnalyzer,
         risks: list[str],
         unknown: list[str],
+        safe_duration_s: int | None = None,
     ) -> str:
-        listed = risks[:MAX_LISTED]
-        if len(risks) > MAX_LISTED:
-            listed.append(f"and {len(risks) - MAX_LISTED} more")
         remedy = "Stop these writers first" if risks else "Fix that first"
-        if not unknown and (seconds := _longest_safe_duration_s(request.plan, rules)):
-            remedy += f", shorten the outage with --set duration={seconds}s"
+        if safe_duration_s:
+            remedy += f", shorten the outage with --set duration={safe_duration_s}s"
             if request.terms.duration is None:
                 remedy += " (and any drill.hold to match)"
+        problems = "; ".join(filter(None, [_list(risks), *unknown]))
         text = (
-            f"the outage could destroy data: {'; '.join([*listed, *unknown])}. {remedy}, or accept "
+            f"the outage could destroy data: {problems}. {remedy}, or accept "
             f"the risk with --waive {self.name}=REASON"
         )
         return text + twin_advice(request.site.inventory, request.terms, request.plan)
+
+
+def _list(problems: list[str]) -> str:
+    omitted = len(problems) - MAX_LISTED
+    return "; ".join(problems[:MAX_LISTED]) + (f"; and {omitted} more" if omitted > 0 else "")
 
 
 def twin_advice(inventory: Inventory, terms: DrillOptions, plan: FaultPlan) -> str:
@@ -127,6 +173,42 @@ def _outage_of(request: SafetyGuardContext, scope: ShareScope) -> PlannedShareOu
     is_long = _is_open_ended(plan) or strength.duration_s > MAX_HARD_WAIT_S
     return PlannedShareOutage(
         scope, plan.target, mounts, protocols, is_long, stall_s, plan.pod_servers
+    )
+
+
+def _stopped_protocols(plan: FaultPlan) -> frozenset[ShareProtocol]:
+    """Return what the services that a fault stops serve. A kernel's server has only its unit."""
+    units: dict[ShareProtocol, tuple[str, ...]] = {"nfs": NFS_UNITS, "smb": SMB_UNITS}
+    return frozenset(
+        protocol
+        for protocol in units
+        if protocol in plan.share_protocols or not plan.stopped_services.isdisjoint(units[protocol])
+    )
+
+
+def _shutdown_of(
+    request: SafetyGuardContext,
+    server: str,
+    protocols: frozenset[ShareProtocol],
+    down: tuple[str, ...],
+    hosts: Mapping[str, HostShareWrites],
+) -> PlannedShareOutage:
+    """Return the outage of one server. If no machine goes ``down``, it is like ``nas-stop``."""
+    plan, inventory = request.plan, request.site.inventory
+    mounts = tuple(
+        mount
+        for mount in inventory.mounts.values()
+        if mount.server == server and mount.protocol in protocols
+    )
+    machines = address_map(inventory, request.facts)
+    guests = (name for name, node in machines.nodes.items() if node in plan.nodes_down)
+    aliases = {*down, *(alias for name in (*down, *guests) for alias in machines.aliases_of(name))}
+    aliases.update(*(hosts[name].addresses for name in down if name in hosts))
+    duration_s = plan.strength.duration_s
+    is_long = bool(down) or _is_open_ended(plan) or duration_s > MAX_HARD_WAIT_S
+    stall_s = client_stall_s("nas-stop", duration_s)
+    return PlannedShareOutage(
+        "server", server, mounts, protocols, is_long, stall_s, down=frozenset(aliases)
     )
 
 

@@ -23,7 +23,7 @@ def read_open_writes(
 
     Raises ``DriverError``, or ``ValueError`` for unexpected output.
     """
-    query = query if query is not None and query.host == host else None
+    query = query if query is not None and host in query.hosts else None
     # The client's sections are last, because only they can block on a dead mount.
     sections = (_IS_ROOT, *(server.sections(query) if query else ()), *client.sections())
     answers = run(runner, host, sections, timeout_s=TIMEOUT_S)

@@ -32,7 +32,12 @@ sample() {
     [ ! -e /proc/fs/nfsd/export_stats ] || sed 's/^/export /' /proc/fs/nfsd/export_stats
     nfs3_locks | sed 's/^/lock /'
 }
-sample; sleep @SAMPLE_S@; sample
+sample
+# Every reboot drill reads this, so a host without a file server does not wait.
+if ss -tuan '( sport = :2049 or sport = :445 or sport = :139 )' | grep -q ':[0-9]'; then
+    sleep @SAMPLE_S@
+fi
+sample
 
 #: versions
 sed 's/^/versions /' /proc/fs/nfsd/versions 2>/dev/null

@@ -284,3 +284,10 @@ def test_undo_clears_the_start_limit_of_units_but_not_of_containers(host):
     }
 
     assert clears == {("systemd", True), ("docker", False)}
+
+
+def test_plan_records_a_file_server_by_its_program(tmp_path):
+    host = EngineHost(tmp_path, Host().unit("files", "smbd").unit("redis", "redis-server"))
+    files = ServiceTarget("box", "files", "unit")
+    assert stored_plan(host, restart_unit(files)).share_protocols == ("smb",)
+    assert stored_plan(host, restart_unit(REDIS)).share_protocols == ()

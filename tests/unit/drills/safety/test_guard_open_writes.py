@@ -24,7 +24,7 @@ from blackstart.model.hosts.open_writes import (
 )
 from blackstart.model.snapshots.facts import Observed
 from blackstart.practice.simulation.snapshot import observed, unavailable
-from tests.support.drills.guard_inputs import answer, at, refusal, request_for
+from tests.support.drills.guard_inputs import answer, at, planned, refusal, request_for
 from tests.support.guards.open_writes import (
     CLIENT,
     HARD,
@@ -261,8 +261,9 @@ def test_twins_are_not_suggested_for_a_nas_without_a_login(tmp_path: Path) -> No
 
 
 def test_other_faults_pass_without_reading_a_host(tmp_path: Path) -> None:
-    result = answer(NAME, at(request_for(tmp_path), circumstances=None, runner=None))
-    assert result.display_text == "passed: the fault is not an outage of a NAS"
+    request = planned(request_for(tmp_path), fault="cpu-load", nodes_down=())
+    result = answer(NAME, at(request, circumstances=None, runner=None))
+    assert not result.is_warning
 
 
 def test_twins_skip_the_guard(tmp_path: Path) -> None:

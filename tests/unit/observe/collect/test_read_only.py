@@ -114,7 +114,7 @@ def sections_of(module: str) -> Iterator[ScriptSection]:
         yield from client.sections()
     elif module == "writes.server":
         yield from server.sections(
-            FileServerQuery("nas", frozenset({"nfs", "smb"}), needs_paths=True)
+            FileServerQuery(["nas"], frozenset({"nfs", "smb"}), needs_paths=True)
         )
     elif module == "observe.services.collect":
         yield from services.script()

@@ -57,7 +57,7 @@ def risks(
         {"nfs", "smb"} if scope == "server" else {"nfs"}
     )
     runner: Any = Replay(outputs)
-    writes = read_open_writes(runner, "a1", FileServerQuery("a1", protocols))
+    writes = read_open_writes(runner, "a1", FileServerQuery(["a1"], protocols))
     outage = PlannedShareOutage(scope, "a1", (MOUNT,), protocols, is_long)
     rules = OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes})
     return [text.partition(" open for")[0] for text in (*rules.on_clients(), *rules.on_server())]
@@ -136,7 +136,7 @@ def test_client_whose_open_files_the_server_cannot_list_is_a_risk(hidden, mounts
         for name, lines in recording("harmless").items()
     }
     protocols = frozenset({"nfs", "smb"})
-    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery("a1", protocols))
+    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery(["a1"], protocols))
     outage = PlannedShareOutage("server", "a1", mounts, protocols, is_long=True)
     texts = [*OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes}).unlisted_clients()]
     assert [re.findall("NFSv3|smbstatus", text)[0] for text in texts] == expected
@@ -148,7 +148,7 @@ def unlisted_with(versions, nfs4=lambda lines: lines):
     outputs = recording("harmless")
     outputs |= {"versions": versions, "nfs4": nfs4(outputs["nfs4"])}
     protocols = frozenset({"nfs"})
-    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery("a1", protocols))
+    writes = read_open_writes(Replay(outputs), "a1", FileServerQuery(["a1"], protocols))
     outage = PlannedShareOutage("server", "a1", (), protocols, is_long=True)
     return [*OpenWriteRiskAnalyzer(small_site(), outage, {"a1": writes}).unlisted_clients()]
 
