@@ -44,11 +44,12 @@ def blackstart(host: Machine, words: str) -> tuple[int, str]:
 
 @pytest.mark.smoke
 def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> None:
-    added = "add soon --inventory site.yaml --on '*:*:0/20' -- -k node_reboot"
+    added = "add soon --inventory site.yaml --on '*:*:0/20' -- -k unit_restart"
+    assert blackstart(host, added.replace("unit_restart", "node_reboot"))[0] == 2, "a reboot loop"
     code, said = blackstart(host, added)
     assert code == 0, said
     assert "WOULD BE REFUSED" in said
-    assert "inventory allow box reboot --until" in said
+    assert "inventory allow box service-restart" in said
     wait_for_service(host, "activating", "active", "failed")
     timer = "/etc/systemd/system/blackstart-soon.timer"  # no second run is to follow the first
     shell(host, f"sed -i '/^OnCalendar/s/=.*/=yearly/' {timer}; systemctl daemon-reload")

@@ -12,6 +12,7 @@ from blackstart.drills.faults.cold_start import cold_start
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.safety import halt
 from blackstart.drills.safety.guard import SafetyGuardContext
+from blackstart.drills.safety.guards.rest import record_outages
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
@@ -124,6 +125,17 @@ def alone(
     return replace(request, terms=replace(request.terms, unattended=True))
 
 
+def after_unattended_outage(drills: Path, record: str | None = None) -> SafetyGuardContext:
+    """Return an unattended request just after another run's outage, whose record may be given."""
+    request = request_for(drills)
+    options = replace(request.terms, unattended=True, run_id="first")
+    options.leases.mkdir(parents=True)
+    record_outages(request.site, options, [request.plan])
+    if record is not None:
+        (options.leases / "lab.a1.outage").write_text(record)
+    return replace(request, terms=replace(options, run_id="second"))
+
+
 def with_blocker(drills: Path) -> SafetyGuardContext:
     request = request_for(drills)
     terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
@@ -159,6 +171,7 @@ REFUSED: Mapping[str, Asked] = {
     "consent": lambda drills: request_for(drills, inventory=without_consent("power-cut")),
     "not-halted": halted,
     "practised": alone,
+    "rested": after_unattended_outage,
     "nothing-open": unreverted,
     "guest-identity": lambda drills: of_a_guest(drills, SimulatedFailures(replaced={"box": 0.0})),
     "healthy": lambda drills: request_for(

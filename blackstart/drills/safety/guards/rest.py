@@ -59,32 +59,39 @@ class HostRestedGuard:
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
         """Refuse a second unattended outage within the interval, and a freshly booted node."""
-        site, options = request.site, request.terms
-        if not options.unattended:
+        if not request.terms.unattended:
             return None
-        now = _outage_now(site, options)
-        down = hosts_shut_down(request.plan, site.inventory)
-        for host in dict.fromkeys((*down, *request.affected_nodes)):
-            file = _outage_file(site, options, host)
-            outage = _read_outage(file, now)
-            if outage is not None and options.run_id and outage.run_id == options.run_id:
-                continue
-            if outage and host in down and (age_s := outage.age_at(now)) < MIN_INTERVAL_H * 3600:
-                with suppress(Refusal):  # so that short boots of this computer add up
-                    if outage.boot_id != now.boot_id:
-                        _write_outage(file, now, run_id=outage.run_id, age_s=age_s)
-                return (
-                    f"another unattended run took {host} down, and only {format_duration(age_s)} "
-                    f"of the required {MIN_INTERVAL_H} hours have certainly passed; schedule its "
-                    "outages further apart, or run this drill while you watch"
-                )
-            uptime_s = facts.uptime_s.value if (facts := request.facts.hosts.get(host)) else None
-            if uptime_s is not None and uptime_s < MIN_UPTIME_S:
-                return (
-                    f"{host} booted only {format_duration(uptime_s)} ago; an unattended drill "
-                    f"needs an uptime of {MIN_UPTIME_S / 60:.0f} minutes"
-                )
+        now = _outage_now(request.site, request.terms)
+        down = hosts_shut_down(request.plan, request.site.inventory)
+        hosts = dict.fromkeys((*down, *request.affected_nodes))
+        refusals = [_refuse_host(request, host, now, goes_down=host in down) for host in hosts]
+        return next(filter(None, refusals), None)
+
+
+def _refuse_host(
+    request: SafetyGuardContext, host: str, now: UnattendedOutage, *, goes_down: bool
+) -> str | None:
+    """Refuse if a host is not rested. Carry its record into this boot, so that boots add up."""
+    file = _outage_file(request.site, request.terms, host)
+    outage = _read_outage(file, now)
+    if outage and outage.run_id and outage.run_id == now.run_id:
         return None
+    if outage and goes_down and (age_s := outage.age_at(now)) < MIN_INTERVAL_H * 3600:
+        if outage.boot_id != now.boot_id:
+            with suppress(Refusal):
+                _write_outage(file, now, run_id=outage.run_id, age_s=age_s)
+        return (
+            f"another unattended run took {host} down, and only {format_duration(age_s)} of the "
+            f"required {MIN_INTERVAL_H} hours have certainly passed; schedule its outages further "
+            "apart, or run this drill while you watch"
+        )
+    uptime_s = facts.uptime_s.value if (facts := request.facts.hosts.get(host)) else None
+    if uptime_s is not None and uptime_s < MIN_UPTIME_S:
+        return (
+            f"{host} booted only {format_duration(uptime_s)} ago; an unattended drill needs an "
+            f"uptime of {MIN_UPTIME_S / 60:.0f} minutes"
+        )
+    return None
 
 
 def hosts_shut_down(plan: FaultPlan, inventory: Inventory) -> tuple[str, ...]:
@@ -130,7 +137,7 @@ def _write_outage(file: Path, outage: UnattendedOutage, **changes: object) -> No
         with os.fdopen(open_shared(file), "w") as stream:
             stream.write(outage.model_copy(update=changes).model_dump_json())
             stream.truncate()
-            os.fsync(stream)
+            os.fsync(stream.fileno())
         sync_directory(file.parent)
     except OSError as error:
         raise Refusal([unwritable_state_message(file, error)]) from error

@@ -33,6 +33,7 @@ from tests.support.guards.refusal_cases import (
     WITH_UPS,
     Asked,
     Dead,
+    after_unattended_outage,
     alone,
     among,
     clustered,
@@ -58,6 +59,7 @@ class Silent(SimulatedDeadManTimers):
 UNSEEN: Mapping[str, Asked] = {
     "not-halted": lambda drills: halted(drills, "{"),
     "practised": lambda drills: alone(drills, damaged=3),
+    "rested": lambda drills: after_unattended_outage(drills, "{"),
     "nothing-open": damaged,
     "alerts": monitored(error="no answer within 5 s"),
     "redundancy": clustered(

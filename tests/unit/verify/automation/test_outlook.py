@@ -174,6 +174,15 @@ def test_drill_without_any_consenting_target_is_named_with_a_command_that_works(
     assert "clock-step" in load(Path("lab.yaml")).may_break("box")
 
 
+@pytest.mark.extended(keep=1)
+@pytest.mark.parametrize(
+    ("scenario", "expected"),
+    [("test_node_reboot[box]", True), ("test_unit_restart", False)],
+)
+def test_outlook_says_whether_a_drill_takes_a_host_down(scenario, expected):
+    assert read_outlook(schedule("-k", scenario), NOW).takes_host_down is expected
+
+
 def test_open_finding_is_named_with_the_command_that_marks_it_repaired():
     record_drills("test_node_reboot[box]", "reboot", 1, failure="the queue is stuck")
     blocker, _ = obstacles("-k", "test_node_reboot[box]")

@@ -9,13 +9,15 @@ import subprocess
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
 
 from blackstart.cli import schedule as cli_schedule
 from blackstart.cli.main import blackstart
-from blackstart.errors import Refusal, UsageError
+from blackstart.drivers.time import SystemClock
+from blackstart.errors import Refusal, Unproven, UsageError
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.reports.history.record import missed_runs
 from blackstart.verify.automation import schedule_result, systemd
@@ -29,6 +31,7 @@ from blackstart.verify.automation.schedule import (
 )
 
 ODD = "my $HOME 100% \"site\" 'x' \\ é"
+REAL_NEXT_ELAPSE = systemd.next_elapse
 
 
 def odd(tmp_path: Path) -> DrillSchedule:
@@ -168,12 +171,12 @@ def home(tmp_path, monkeypatch):
     monkeypatch.setattr(systemd, "logout_warning", lambda: "")
     monkeypatch.setattr(cli_schedule, "read_outlook", lambda *_: DrillPrecheckResult())
 
-    def add(more=""):
+    def add(more="", *options):
         Path("home.yaml").write_text(
             f"site: home\ndomain: lan\nnodes: {{a: {{address: 192.0.2.1}}}}\n{more}"
         )
         arguments = ["schedule", "add", "weekly", "--on", "Sat", "--inventory", "home.yaml"]
-        return CliRunner().invoke(blackstart, arguments)
+        return CliRunner().invoke(blackstart, [*arguments, *options])
 
     return add
 
@@ -337,23 +340,65 @@ def test_scheduled_run_on_an_excluded_date_is_recorded_as_skipped(
     assert schedule_result.outcome_since(wanted, began + timedelta(days=7)) is None
 
 
-def calendar_that_elapsed(has_elapsed):
-    return SimpleNamespace(elapsed_between=lambda *_: has_elapsed)
-
-
-def test_timer_does_not_repeat_a_drill_of_this_machine_for_the_same_time(tmp_path, monkeypatch):
-    update = {"jitter_s": 0, "pauses": (), "words": ("--allow-self",)}
-    stored = odd(tmp_path).model_copy(update=update)
-    (tmp_path / "blackstart-weekly.service").write_text(format_service(stored, "python"))
-    runs = []
+@pytest.mark.parametrize(
+    ("uptime_s", "jitter_s", "is_started"), [(20, 0, False), (20, 3600, False), (40, 0, True)]
+)
+def test_run_that_was_due_before_the_boot_is_missed(
+    tmp_path, monkeypatch, uptime_s, jitter_s, is_started
+):
+    schedule = odd(tmp_path).model_copy(update={"jitter_s": jitter_s, "pauses": ()})
+    Path(schedule.inventory).write_text("site: home\ndomain: lan\nnodes: {a: {address: 192.0.2.1}}")
+    service = tmp_path / "blackstart-weekly.service"
+    service.write_text(format_service(schedule, "python"))
+    os.utime(service, (0, 0))
+    due = datetime.now(UTC) - timedelta(seconds=30)
+    drill = Mock(return_value=0)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
-    monkeypatch.setattr(systemd, "next_elapse", lambda _, since: since)
+    monkeypatch.setattr(systemd, "elapsed_between", lambda _, start, end: start < due <= end)
     monkeypatch.setattr(
-        cli_schedule, "run_forwarding_signals", lambda words: runs.append(words) or 3
+        cli_schedule, "read_boot_start_s", lambda: SystemClock().monotonic() - uptime_s
     )
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", drill)
 
-    for is_due_again, expected_runs in ((False, 1), (False, 1), (True, 2)):
-        monkeypatch.setattr(schedule_result, "systemd", calendar_that_elapsed(is_due_again))
-        CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"])
-        assert len(runs) == expected_runs
+    result = CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"])
+
+    assert (drill.called, isinstance(result.exception, Unproven)) == (is_started, not is_started)
+
+
+def test_result_that_is_dated_ahead_does_not_stop_a_schedule(home, monkeypatch):
+    home("", "--", "--allow-self")
+    result_file = Path("reports/schedules/weekly.json")
+    result_file.write_text('{"written": "2999-01-01T00:00:00Z", "outcome": "pass"}')
+    drill = Mock(return_value=0)
+    monkeypatch.setattr(systemd, "next_elapse", lambda _, after: after)
+    monkeypatch.setattr(cli_schedule, "run_forwarding_signals", drill)
+
+    CliRunner().invoke(blackstart, ["schedule", "run", "weekly", "--timed"])
+
+    assert drill.called
+
+
+@pytest.mark.parametrize(
+    ("options", "takes_host_down", "is_added"),
+    [
+        (["--on", "Sat 12,13:*"], True, False),
+        (["--on", "Sat 12,13:*"], False, True),
+        (["--on", "*-*-01,31 01,23:00"], True, False),
+        (["--on", "03,15:00 UTC"], True, False),
+        (["--on", "daily", "--jitter", "13h"], True, False),
+        (["--on", "daily", "--jitter", "1h"], True, True),
+    ],
+)
+def test_calendar_must_keep_outages_apart(home, monkeypatch, options, takes_host_down, is_added):
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("no systemd-analyze to ask: apt install systemd")
+    outlook = DrillPrecheckResult(takes_host_down=takes_host_down)
+    monkeypatch.setattr(systemd, "next_elapse", REAL_NEXT_ELAPSE)
+    monkeypatch.setattr(cli_schedule, "read_outlook", lambda *_: outlook)
+
+    result = home("", *options)
+
+    assert systemd.is_installed("blackstart-weekly") is is_added
+    assert isinstance(result.exception, UsageError) is not is_added
+    assert result.stdout.count(" UTC") == 3 * is_added
