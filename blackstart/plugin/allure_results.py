@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from pathlib import Path
 
@@ -12,10 +13,11 @@ from allure_pytest.listener import AllureListener
 from blackstart.reports.drill.allure_logger import MaskingFileLogger
 
 _OPTION = "allure_report_dir"
+_ALLURE_FILE = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}-(result|container|attachment|globals)\b"
 
 
 def write_allure_results(config: pytest.Config, directory: Path) -> None:
-    """Replace the results in a directory with those of this run. Raises ``OSError``.
+    """Replace the results in a directory, and keep its other files. Raises ``OSError``.
 
     A directory that ``--alluredir`` names gets them too, and keeps its earlier results.
     """
@@ -24,7 +26,10 @@ def write_allure_results(config: pytest.Config, directory: Path) -> None:
     users_directory = config.getoption(_OPTION)
     if users_directory and Path(users_directory).resolve() == directory.resolve():
         return
-    plugins: list[object] = [MaskingFileLogger(directory, clean=True)]
+    plugins: list[object] = [MaskingFileLogger(directory)]
+    for file in directory.iterdir():
+        if re.match(_ALLURE_FILE, file.name):
+            file.unlink(missing_ok=True)
     if not users_directory:
         setattr(config.option, _OPTION, str(directory))
         listener = AllureListener(config)

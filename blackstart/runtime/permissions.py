@@ -86,7 +86,7 @@ def write_private(path: Path, content: str | bytes, *, verbatim: bool = False) -
     """
     if isinstance(content, str) and not verbatim:
         content = mask_record(content)
-    part = path.with_name(f"{path.name}.part")
+    part = path.with_name(f".{path.name}.part")
     part.unlink(missing_ok=True)
     made = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, FILE)
     with os.fdopen(made, "wb") as file:

@@ -9,11 +9,13 @@ from __future__ import annotations
 import base64
 import gzip
 import json
+import os
 import platform
 import re
 import shutil
 import tempfile
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from hashlib import md5
@@ -147,14 +149,18 @@ class _HtmlResourceCollector(HTMLParser):
 NAME = "blackstart"
 INDEX, PAGE = "index.html", "allure.html"
 HISTORY = "history.jsonl"
+MANIFEST = ".allure-files"
+"""Lists the files that Allure has put into a report's folder; no others are removed."""
+HASHED_FILE = re.compile(r"[\w-]+-[0-9a-f]{20}\.js(\.LICENSE\.txt)?|data/[\w-]+/[0-9a-f]{32}\b.*")
+"""Matches Allure's scripts and data in a folder that was written without a manifest."""
 CHARTS = (
     {"type": "currentStatus", "title": "Latest results"},
     {"type": "statusDynamics", "title": "Earlier runs"},
 )
 """Allure's other charts describe a large test suite, or durations that are not recovery times."""
 LIBRARIES = ("blackstart", "pytest", "allure-pytest")
-REPORTS = (MARK, "window.allureReportOptions")
-"""Markers that identify a report's ``index.html``; earlier versions wrote the second."""
+REPORTS = (MARK, f'"reportName":"{NAME}"')
+"""Markers that identify a report's ``index.html``; earlier versions had Allure's page there."""
 UNFINISHED = f"generating it was interrupted; run: {blackstart_command('report')}"
 
 
@@ -235,7 +241,10 @@ def versions() -> dict[str, str]:
 
 def _write_own_pages(out: Path, found: ReportContents, allure: AllureLinks) -> None:
     out.mkdir(parents=True, exist_ok=True)
+    is_new = not (out / INDEX).exists()
     _write_overview(out, found, allure)  # first, because it marks the folder as a report
+    if is_new:
+        (out / MANIFEST).touch()
     update_drill_pages((drill.directory for drill in found.all_drills), out / DRILLS)
 
 
@@ -321,9 +330,23 @@ def _write_overview(out: Path, found: ReportContents, allure: AllureLinks) -> No
 
 
 def _replace_allure_files(made: Path, out: Path) -> None:
-    for path in set(out.iterdir()) - {out / INDEX, out / DRILLS}:
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        else:
-            path.unlink()
+    """Replace the files of the previous Allure report, and leave all other files as they are."""
+    new, existing = _files_below(made), _files_below(out)
+    if (out / MANIFEST).exists():
+        old = existing.intersection((out / MANIFEST).read_text().splitlines())
+    else:
+        old = {name for name in existing if name in new or HASHED_FILE.fullmatch(name)}
+    needed = {str(path) for name in new for path in (name, *Path(name).parents)}
+    if taken := (existing - old) & needed:
+        raise ReportGenerationError(f"it would overwrite your {out / min(taken)}; move that file")
+    for name in old - new:
+        (out / name).unlink(missing_ok=True)
+        with suppress(OSError):  # stops at the first folder that is not empty
+            os.removedirs((out / name).parent)
+    write_private(out / MANIFEST, "\n".join(sorted(new)), verbatim=True)
     shutil.copytree(made, out, dirs_exist_ok=True)
+
+
+def _files_below(folder: Path) -> set[str]:
+    walk = folder.walk()
+    return {str((parent / name).relative_to(folder)) for parent, _, names in walk for name in names}

@@ -107,16 +107,25 @@ def drill_of(result: Mapping[str, Any]) -> str | None:
 def write_metadata(
     results: Path, summaries: Iterable[DrillSummary], versions: dict[str, str]
 ) -> None:
-    """Write Allure's ``environment.properties``, ``categories.json`` and ``executor.json``."""
+    """Write Allure's ``environment.properties``, ``categories.json`` and ``executor.json``.
+
+    Nothing is written into a directory that has such files from the owner or another program.
+    """
     results.mkdir(parents=True, exist_ok=True)
     lines = [
         f"{_escape_properties_key(name)} = {value}"
         for name, value in environment(summaries, versions).items()
     ]
-    (results / "environment.properties").write_text("\n".join(lines) + "\n")
-    (results / "categories.json").write_text(json.dumps(CATEGORIES, indent=1))
-    executor = {"name": "blackstart", "reportName": "blackstart"}
-    (results / "executor.json").write_text(json.dumps(executor, indent=1))
+    marker = results / "executor.json"
+    files = {
+        marker: json.dumps({"name": "blackstart", "reportName": "blackstart"}, indent=1),
+        results / "environment.properties": "\n".join(lines) + "\n",
+        results / "categories.json": json.dumps(CATEGORIES, indent=1),
+    }
+    is_blackstarts = marker.exists() and marker.read_bytes() == files[marker].encode()
+    if is_blackstarts or not any(map(Path.exists, files)):
+        for file, text in files.items():
+            file.write_text(text)
 
 
 def environment(summaries: Iterable[DrillSummary], versions: dict[str, str]) -> dict[str, str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import re
 from base64 import b64encode
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ from blackstart.reports.drill.key_points import key_points_of, recovery_s, remar
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
+from blackstart.runtime.redaction import mask
 
 EPIC = "blackstart"
 DIFFERENCES = "Differences after the drill"
@@ -91,8 +93,13 @@ def list_tables(summary: DrillSummary) -> Iterator[tuple[str, str]]:
 
 def _as_csv(*rows: tuple[str, ...]) -> str:
     text = io.StringIO()
-    csv.writer(text, lineterminator="\n").writerows(rows)
+    csv.writer(text, lineterminator="\n").writerows(map(_as_text_cell, row) for row in rows)
     return text.getvalue()
+
+
+def _as_text_cell(cell: str) -> str:
+    """Mask a cell, and put an apostrophe before what a spreadsheet would read as a formula."""
+    return re.sub(r"^(?=\s*[=+@-].)", "'", mask(cell), flags=re.DOTALL)
 
 
 def _html_table(*rows: tuple[str, ...]) -> str:

@@ -38,7 +38,7 @@ def update_drill_pages(directories: Iterable[Path], folder: Path) -> None:
         stamps[name] = f"{version} {drill_stamp(directory)}"
         if name not in existing or written.get(name) != stamps[name]:
             (folder / name).write_text(_render(directory), "utf-8")
-    for name in existing - stamps.keys():
+    for name in (existing & written.keys()) - stamps.keys():
         (folder / name).unlink(missing_ok=True)
     (folder / _STAMPS).write_text(json.dumps(stamps), "utf-8")
 

@@ -146,12 +146,16 @@ def test_alluredir_keeps_its_results_and_other_tests_keep_their_progress_letters
     (tmp_path / "test_plain.py").write_text("def test_sum(): assert 1 + 1 == 2")
     (tmp_path / "allure").mkdir()
     (tmp_path / "allure/environment.properties").write_text("owner=me")
+    (project.results / "audit").mkdir(parents=True)
+    (project.results / "audit/notes.txt").write_text("mine")
+    (project.results / "0a1b2c3d-0000-4000-8000-0123456789ab-result.json").write_text("{}")
 
     ran = run(tmp_path, *PYTEST, "--alluredir=allure", "-k", "healthy or sum")
 
     assert re.search(r"^test_plain.py \. ", ran.said, re.MULTILINE)
     assert len(results_in(tmp_path / "allure")) == len(results_in(project.results)) == 2
     assert (tmp_path / "allure/environment.properties").read_text() == "owner=me"
+    assert (project.results / "audit/notes.txt").read_text() == "mine"
 
 
 def test_pytest_uses_the_record_that_the_commands_keep_beside_the_inventory(tmp_path):

@@ -199,7 +199,7 @@ def test_result_that_cannot_be_stored_is_no_pass(project):
         def test_full_disk(drill):
             with outage(drill):
                 pass
-            (drill.options.directory / "summary.json.part").mkdir()
+            (drill.options.directory / ".summary.json.part").mkdir()
     """)
     run = project.run()
     assert (run.exit_code, run.summaries[0].verdict) == (3, "unproven")

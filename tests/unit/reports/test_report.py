@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+import io
 import json
 import shutil
 import stat
@@ -14,7 +16,7 @@ from click.testing import CliRunner
 from blackstart.cli.report import report
 from blackstart.errors import UsageError
 from blackstart.reports.drill import allure_program
-from blackstart.reports.drill.allure import HISTORY, render, render_without_allure
+from blackstart.reports.drill.allure import HISTORY, MANIFEST, render, render_without_allure
 from blackstart.reports.drill.allure_program import (
     ALLURE_VERSION,
     NodeJsRuntime,
@@ -22,6 +24,9 @@ from blackstart.reports.drill.allure_program import (
     ensure_allure_installed,
     find_node,
 )
+from blackstart.reports.drill.allure_results import write_metadata
+from blackstart.reports.drill.allure_steps import _as_csv
+from blackstart.reports.drill.overview import AllureLinks
 from tests.support.reports import drill_directory as told
 from tests.support.reports.drill_directory import Story, make
 
@@ -108,7 +113,7 @@ def test_report_explains_why_the_allure_report_is_missing(
         f"the Allure report was not generated: {why}",
     ]
     assert why in index.read_text()
-    assert {path.name for path in index.parent.iterdir()} == {"index.html", "drills"}
+    assert {path.name for path in index.parent.iterdir()} == {"index.html", "drills", MANIFEST}
 
 
 @pytest.mark.usefixtures("without_pictures")
@@ -128,7 +133,9 @@ def test_overview_page_is_written_before_allure_runs(
 
 
 @pytest.mark.extended(keep=1)
-@pytest.mark.parametrize("index", [None, "<html>a page of mine"])
+@pytest.mark.parametrize(
+    "index", [None, "<html>a page of mine", 'window.allureReportOptions = {"reportName":"mine"}']
+)
 @pytest.mark.usefixtures("without_pictures")
 def test_report_does_not_overwrite_a_directory_with_unrelated_files(
     tmp_path: Path, index: str | None
@@ -152,10 +159,79 @@ def test_report_directory_from_an_earlier_version_is_overwritten(
     make(tmp_path / "drills", told.PASSED)
     index = tmp_path / "html" / "index.html"
     index.parent.mkdir()
-    index.write_text("<script>\n      window.allureReportOptions = {}</script>")
+    index.write_text('<script>window.allureReportOptions = {"reportName":"blackstart"}</script>')
     monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(()))
     assert render(tmp_path / "results") == index
     assert "1 drill: 1 passed" in index.read_text()
+
+
+@pytest.fixture
+def allure_files(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Replace Allure with a stand-in that writes the files in this list."""
+    names = ["allure.html", "summary.json"]
+
+    def generate(_launcher, _contents, _results, made, **_options):
+        write_files(made, names, "allure")
+        return AllureLinks("allure.html")
+
+    monkeypatch.setattr(allure_program, "allure_launch_command", lambda **_: [])
+    monkeypatch.setattr("blackstart.reports.drill.allure._generate_allure", generate)
+    return names
+
+
+def write_files(folder: Path, names: list[str], text: str) -> None:
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+@pytest.mark.parametrize("has_manifest", [True, False])
+@pytest.mark.usefixtures("without_pictures")
+def test_report_removes_only_its_own_files(tmp_path, allure_files, has_manifest) -> None:
+    out, drill = tmp_path / "html", make(tmp_path / "drills", told.PASSED, 0)
+    make(tmp_path / "drills", told.PASSED, 1)
+    allure_files += [f"app-{'a' * 20}.js", f"data/test-results/{'b' * 32}.json"]
+    render(tmp_path / "results")
+    owners = ["notes.txt", "audit/pass.zip", "status.html", "drills/plan.html", "data/a/b.json"]
+    write_files(out, owners, "mine")
+    if not has_manifest:
+        (out / MANIFEST).unlink()
+    stale = [allure_files.pop(), allure_files.pop(), "data/test-results"]
+    stale.append(f"drills/{drill.name}.html")
+    assert all((out / name).exists() for name in stale)
+    shutil.rmtree(drill)
+
+    render(tmp_path / "results")
+
+    assert {(out / name).read_text() for name in owners} == {"mine"}
+    assert not any((out / name).exists() for name in stale)
+
+
+@pytest.mark.parametrize("name", ["widgets/tree.json", "widgets"])
+@pytest.mark.usefixtures("without_pictures")
+def test_allure_does_not_overwrite_a_file_of_the_owner(tmp_path, allure_files, name) -> None:
+    make(tmp_path / "drills", told.PASSED)
+    out, output = render(tmp_path / "results").parent, []
+    write_files(out, [name], "mine")
+    allure_files.append("widgets/tree.json")
+    render(tmp_path / "results", say=output.append)
+    assert (out / name).read_text() == "mine"
+    assert str(out / name) in output[-1]
+
+
+def test_metadata_of_the_owner_is_not_overwritten(tmp_path: Path) -> None:
+    write_files(tmp_path / "mine", ["categories.json"], "mine")
+    for version in "12":
+        for name in ("mine", "new"):
+            write_metadata(tmp_path / name, [], {"blackstart": version})
+    assert [file.read_text() for file in (tmp_path / "mine").iterdir()] == ["mine"]
+    assert (tmp_path / "new/environment.properties").read_text() == "blackstart = 2\n"
+
+
+@pytest.mark.parametrize("cell", ["=1+1", "+a", "-a", "@SUM(A1)", "\t=a", " =a", "\r=\na"])
+def test_csv_cell_is_never_a_formula(cell: str) -> None:
+    table = _as_csv((cell, "-", "password=tulips", "a=b"))
+    assert [*csv.reader(io.StringIO(table))] == [[f"'{cell}", "-", "password=<secret>", "a=b"]]
 
 
 def test_report_says_so_when_there_are_no_results(tmp_path: Path) -> None:
@@ -312,6 +388,7 @@ def test_earlier_allure_page_is_kept_when_allure_is_unavailable(
     out = render(tmp_path / "results").parent
     (out / "allure.html").write_text("earlier")
     (out / "drills/gone.html").touch()
+    (out / "drills/.sources.json").write_text('{"gone.html": ""}')
     if simulated:
         render_without_allure(tmp_path / "drills", 0.0, out, "later")
     else:
