@@ -18,6 +18,7 @@ from blackstart.cli.discover_hosts import (
     try_logins,
     with_guest_resolvers,
 )
+from blackstart.cli.inventory_edit import locked_for_editing, save_inventory
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default, adopt_host_results
 from blackstart.drivers.maas.api import MaasApiClient, parse_key
@@ -44,7 +45,7 @@ from blackstart.model.site.consent_hint import first_reboot_hint
 from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.site.sections import hostname
-from blackstart.model.values.encodings import encoding_of
+from blackstart.model.values.encodings import decode
 from blackstart.model.values.text import count
 from blackstart.observe.collect.local_machine import local_interface_to
 from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
@@ -67,7 +68,7 @@ from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, wit
 from blackstart.observe.discover.unread_guests import find_unread_guests
 from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.secrets import resolve
-from blackstart.ui.output import new_file, write_atomically, write_new
+from blackstart.ui.output import new_file, write_new
 from blackstart.ui.terminal import echo
 
 STDOUT = "-"
@@ -228,7 +229,7 @@ def discover(
         if declared is None or name not in declared.guests:
             click.echo(f"decide: the guest {name} needs an address in the inventory", err=True)
     if other is not None and declared is not None:
-        source = _read_text(Path(other))
+        source = decode(Path(other).read_bytes())
         click.echo("\n".join(render_comparison(found, declared, other, read, source)))
         if merge is not None:
             _merge_into_file(Path(merge), find_missing_entries(found, declared))
@@ -404,22 +405,22 @@ def _survey_maas(server: _ApiConnectionOptions, *, alone: bool = False) -> Disco
     )
 
 
-def _read_text(file: Path) -> str:
-    return file.read_text(encoding_of(file.read_bytes())).removeprefix("\ufeff")
-
-
 def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:
-    """Add new entries to an inventory file atomically. Raises ``UsageError``."""
+    """Add new entries to an inventory file. Raises ``UsageError``."""
     if not new:
         return
-    text = add_missing_entries(_read_text(file), new)
     try:
-        parse(text, f"{file} (merged)")
+        with locked_for_editing(file):
+            content = file.read_bytes()
+            text = add_missing_entries(decode(content), new)
+            parse(text, f"{file} (merged)")
+            save_inventory(file, content, text)
+    except OSError as error:
+        raise UsageError(f"{file} was not changed ({error.strerror})") from None
     except InventoryError as error:
         raise UsageError(
             f"{file} was not changed, because the merged inventory would be invalid:\n{error}"
         ) from error
-    write_atomically(text, file, verbatim=True)
     click.echo(
         f"added {count(sum(map(len, new.values())), 'entry', 'entries')} to {file}", err=True
     )

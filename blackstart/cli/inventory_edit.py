@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import fcntl
 import getpass
 import os
 import re
 import shutil
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
@@ -20,6 +22,7 @@ from blackstart.errors import BlackstartError, InventoryError, UsageError
 from blackstart.loader.document import read_yaml
 from blackstart.loader.edit import Keys, UnsupportedLayoutError, format_flow, set_value
 from blackstart.loader.inventory import load, parse
+from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.table import faults
 from blackstart.model.site.consent_entry import AFTER_RESTART, PODS, Consent
 from blackstart.model.site.consent_hint import allows_any_unit
@@ -64,25 +67,37 @@ def allow(  # noqa: PLR0913, PLR0917
     """Allow FAULT on HOST until a date.
 
     This edits the inventory, and prints the change. An existing consent keeps every key that you do
-    not give, and its lists only gain the names that you give. The rest of the file is not
-    reformatted, and no other host's consent changes.
+    not give, and its lists gain the names that you give. If it has expired, those names replace its
+    units or protocols. The rest of the file is not reformatted, and no other consent changes.
 
     \b
       blackstart inventory allow nas reboot --until 2030-12-31
       blackstart inventory allow web service-stop --until 2030-12-31 --units nginx,redis
     """
     file = Path(inventory_file)
-    _, place = _load_host(file, host)
-    if fault not in faults():
-        raise UsageError(f"there is no fault '{fault}'; {did_you_mean(fault, faults())}")
-    path = (*place, "may_break", fault)
-    content = file.read_bytes()
-    present = section(read_yaml(decode(content)).data, *path)
-    keys: dict[str, Any] = {"until": _parse_last_day(until)}
-    for setting in (*(f"units={names}" for names in units), *settings):
-        keys |= _parse_setting(setting, {**present, **keys})
-    changes = {(*path, key): value for key, value in keys.items()} if present else {path: keys}
-    consent = _change_file(file, content, changes).may_break(host)[fault]
+    with locked_for_editing(file):
+        inventory, place = _load_host(file, host)
+        if fault not in faults():
+            raise UsageError(f"there is no fault '{fault}'; {did_you_mean(fault, faults())}")
+        path = (*place, "may_break", fault)
+        content = file.read_bytes()
+        present = kept = section(read_yaml(decode(content)).data, *path)
+        old = inventory.may_break(host).get(fault)
+        if old and old.until < datetime.now(UTC).date():
+            old, kept = None, {**present, "units": [], "protocols": []}
+        keys: dict[str, Any] = {"until": _parse_last_day(until)}
+        typed: dict[str, Any] = {}
+        for setting in (*(f"units={names}" for names in units), *settings):
+            keys |= _parse_setting(setting, {**kept, **keys})
+            typed |= _parse_setting(setting, typed)
+        is_for_some = ALL not in typed.get("units", [ALL])
+        if old and ALL in old.units and is_for_some and keys["until"] > str(old.until):
+            raise UsageError(
+                f"{file} was not changed: this would extend `units: {ALL}` beyond {old.until}; "
+                f"keep that date, or add {ALL} to --units"
+            )
+        changes = {(*path, key): value for key, value in keys.items()} if present else {path: keys}
+        consent = _change_file(file, content, changes).may_break(host)[fault]
     if not present and allows_any_unit(fault, consent):
         click.echo("without --units, your own scenarios may break any unit")
 
@@ -140,12 +155,13 @@ def sudo_password(host: str, inventory_file: str) -> None:
     write_private(secret, f"{password}\n".encode())
     click.echo(f"sudo on {host} accepted the password")
     click.echo(f"saved it as plain text that only you and root can read, in {secret}")
-    content = file.read_bytes()
-    data = read_yaml(decode(content)).data
-    # A host's section replaces the site's, and inherits nothing from it.
-    has_own = isinstance(section(data, *place).get("ssh"), dict)
-    keys = {**({} if has_own else section(data, "ssh")), "sudo_password": f"file:{secret}"}
-    _change_file(file, content, {(*place, "ssh", key): value for key, value in keys.items()})
+    with locked_for_editing(file):
+        content = file.read_bytes()
+        data = read_yaml(decode(content)).data
+        # A host's section replaces the site's, and inherits nothing from it.
+        has_own = isinstance(section(data, *place).get("ssh"), dict)
+        keys = {**({} if has_own else section(data, "ssh")), "sudo_password": f"file:{secret}"}
+        _change_file(file, content, {(*place, "ssh", key): value for key, value in keys.items()})
 
 
 def _ask_for_password(inventory: Inventory, host: str) -> str | None:
@@ -195,9 +211,7 @@ def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> 
             new = set_value(new, path, value)
         inventory = parse(new, "")
         if new != old:
-            codec = next(name for name in _CODECS if content.endswith(old.encode(name)))
-            mark = content.removesuffix(old.encode(codec))
-            _replace_file(file.resolve(), content, mark + new.encode(codec))
+            save_inventory(file, content, new)
     except InventoryError as error:
         problems = (re.sub(r"^:\d+: ", "", problem) for problem in error.problems)
         raise UsageError(f"{file} was not changed: {'; '.join(problems)}") from None
@@ -213,11 +227,39 @@ def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> 
     return inventory
 
 
-def _replace_file(file: Path, old: bytes, new: bytes) -> None:
-    """Replace a file's content atomically, and keep its owner and permissions."""
-    status = file.stat()
-    if not (status.st_mode & 0o222 and os.access(file, os.W_OK)):
+@contextmanager
+def locked_for_editing(file: Path) -> Iterator[None]:
+    """Make other editors of an inventory wait. Saving replaces the file, so lock its directory."""
+    with ExitStack() as stack:
+        with suppress(OSError):  # the loader reports a missing file, and saving detects a change
+            directory = os.open(file.resolve().parent, os.O_RDONLY)
+            stack.callback(os.close, directory)
+            fcntl.flock(directory, fcntl.LOCK_EX)
+        yield
+
+
+def save_inventory(file: Path, old: bytes, text: str) -> None:
+    """Replace the content ``old``, and keep the encoding, owner and mode. Raises ``OSError``."""
+    codec = next(name for name in _CODECS if old.endswith(decode(old).encode(name)))
+    new = old.removesuffix(decode(old).encode(codec)) + text.encode(codec)
+    if not (file.stat().st_mode & 0o222 and os.access(file, os.W_OK)):
         raise PermissionError(0, "it is read-only")
+    if file.read_bytes() != old:
+        raise OSError(0, "another program has just changed it")
+    try:
+        _replace_atomically(file.resolve(), new)
+    except PermissionError:  # this user cannot create a file there with that owner and group
+        with file.open("r+b") as stream:
+            stream.seek(len(old))
+            stream.write(b"\n" * (len(new) - len(old)))  # a full disk fails here, without harm
+            stream.seek(0)
+            stream.write(new)
+            stream.truncate()
+            os.fsync(stream.fileno())
+
+
+def _replace_atomically(file: Path, new: bytes) -> None:
+    status = file.stat()
     handle, name = tempfile.mkstemp(prefix=f"{file.name}.", dir=file.parent)
     try:
         with os.fdopen(handle, "wb") as part:
@@ -226,8 +268,6 @@ def _replace_file(file: Path, old: bytes, new: bytes) -> None:
             part.write(new)
             part.flush()
             os.fsync(handle)
-        if file.read_bytes() != old:
-            raise OSError(0, "another program has just changed it")
         Path(name).replace(file)
     finally:
         Path(name).unlink(missing_ok=True)

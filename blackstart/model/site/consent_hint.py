@@ -24,7 +24,7 @@ def consent_command(
     is given or renewed until a year after ``today``, which may be the day of a later run.
     """
     consent = inventory.may_break(host).get(fault, Consent(until=date.min))
-    options = _options_for(consent, values)
+    options = _options_for(consent, values, has_expired=consent.until < today)
     keeps_date = options and consent.until >= today
     until = consent.until if keeps_date else max(consent.until, today + SUGGESTED_TERM)
     arguments = shlex.join([host, fault, "--until", str(until), *options])
@@ -39,12 +39,16 @@ def lacks_consent(
     return consent is None or consent.until < today or bool(_options_for(consent, values))
 
 
-def _options_for(consent: Consent, values: Mapping[str, Value]) -> list[str]:
+def _options_for(
+    consent: Consent, values: Mapping[str, Value], *, has_expired: bool = False
+) -> list[str]:
     """Return the options of ``inventory allow`` that extend a consent to these values."""
     extended, options = consent.extended(values), []
     for parameter in BY_NAME.values():
         old, new = consent.limit_of(parameter), extended.limit_of(parameter)
-        if isinstance(new, tuple):
+        if isinstance(new, tuple) and new != old and has_expired:  # the names replace its list
+            new = values[parameter.name]
+        elif isinstance(new, tuple):
             new = tuple(name for name in new if not is_at_least(old, (name,)))
         if new and new != old:
             text, key = parameter.format(new), parameter.consent_key

@@ -3,19 +3,25 @@
 import os
 import re
 import stat
+import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import date
 from functools import partial
+from unittest.mock import Mock
 
+import click
 import pytest
 from click.testing import CliRunner
 
+from blackstart.cli.discover import _merge_into_file
 from blackstart.cli.inventory import inventory
+from blackstart.cli.inventory_edit import allow
 from blackstart.connect.access import SudoLogin
 from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import BlackstartError, UsageError
-from blackstart.loader.inventory import load
+from blackstart.loader.inventory import load, parse
 from blackstart.model.site.consent_hint import consent_command
 from blackstart.runtime.invocation import repeating_options
 from tests.support.drills import command_line
@@ -90,11 +96,59 @@ def test_host_that_shares_an_anchor_keeps_its_consent(file, host, other):
 
 
 def test_lists_only_gain_the_given_names(file):
-    file.write_text(ALONE)
+    file.write_text(ALONE.replace("2020", "2098"))
     options = ("--units", "smbd,cups", "--units", "7zip", "--set", "max_duration=5m")
     run(file, "allow", "nas", "service-stop", "--until", "2099-12-31", *options)
     expected = ALONE.replace("2020-01-01", "2099-12-31").replace("30s", "5m")
     assert file.read_text() == expected.replace("[smbd]", "[smbd, cups, 7zip]")
+
+
+@pytest.mark.parametrize("units", ["all", "[all, smbd]", "[smbd]"])
+def test_expired_units_are_not_renewed_with_others(file, units):
+    file.write_text(ALONE.replace("[smbd]", units))
+    run(file, "allow", "nas", "service-stop", *UNTIL, "--units", "redis", "--units", "cups")
+    consent = load(file).may_break("nas")["service-stop"]
+    assert (consent.units, consent.exclude_units) == (("redis", "cups"), ("db",))
+
+
+def test_consent_for_all_units_is_not_extended_with_one_of_them(file):
+    file.write_text(ALONE.replace("[smbd]", "all").replace("2020", "2098"))
+    with pytest.raises(UsageError, match="beyond 2098-01-01"):
+        run(file, "allow", "nas", "service-stop", *UNTIL, "--units", "redis")
+    run(file, "allow", "nas", "service-stop", "--until", "2098-01-01", "--units", "redis")
+    run(file, "allow", "nas", "service-stop", *UNTIL, "--units", "all", "--units", "cups")
+    assert load(file).may_break("nas")["service-stop"].units == ("all", "redis", "cups")
+
+
+def add_consent(file, host):
+    click.Context(allow).invoke(
+        allow, host=host, fault="reboot", until=UNTIL[1], inventory_file=str(file)
+    )
+
+
+def merge_node(file, name):
+    _merge_into_file(file, {("nodes",): {name: {"address": "192.0.2.13"}}})
+
+
+@pytest.mark.parametrize(("edit", "host"), [(add_consent, "web"), (merge_node, "new")])
+def test_simultaneous_edits_are_all_kept(file, monkeypatch, edit, host):
+    monkeypatch.setattr(os, "fsync", lambda _: time.sleep(0.2))
+    with ThreadPoolExecutor() as pool:
+        edits = [pool.submit(add_consent, file, "app"), pool.submit(edit, file, host)]
+    assert [future.exception() for future in edits] == [None, None]
+    site = load(file)
+    assert "reboot" in site.may_break("app")
+    assert "new" in site.nodes or "reboot" in site.may_break("web")
+
+
+@pytest.mark.parametrize(("edit", "host"), [(add_consent, "app"), (merge_node, "new")])
+def test_file_of_another_group_is_changed_in_place(file, monkeypatch, edit, host):
+    monkeypatch.setattr(os, "fchown", Mock(side_effect=PermissionError))
+    copy = file.with_name("hard link")
+    copy.hardlink_to(file)
+    edit(file, host)
+    assert load(copy) == load(file) != parse(SITE, "")
+    assert not list(file.parent.glob("*.yaml.*"))
 
 
 def test_new_service_consent_without_units_gets_a_warning(file):
@@ -164,7 +218,7 @@ def test_shipped_inventory_is_not_edited(tmp_path, monkeypatch):
         (
             "service-stop",
             {"duration": 10.0, "units": ("null", "smbd", r"a\x2db@1")},
-            {"max_duration": 30, "units": ("smbd", r"a\x2db@1", "null"), "exclude_units": ("db",)},
+            {"max_duration": 30, "units": ("null", "smbd", r"a\x2db@1"), "exclude_units": ("db",)},
         ),
     ],
 )
