@@ -80,6 +80,8 @@ _QUOTED = "|".join(
 _NOUN = rf"(?:{_VALUE_NOUN}|{_DIRECTIVE_NOUN})s?\b"
 _INPUT = rf"((?!{_WORDING}|[\"'`(\[<;,])\S.*?)(?=[.,:]? (?:\(|(?:in|at|for|on line) )|\.?$)"
 _UNQUOTED = (
+    # The end of a password is unknown.
+    r"""(?i)((?<!\S)[\w.-]{0,40}(?:pass(?:wo?r?d|phrase)?|pwd?|psk|secret)=)([^\s"'<].*)""",
     # Invalid port value (INPUT); invalid directive <INPUT>; set_boolean(INPUT): value is not valid
     rf"(?i)(\b{_NOUN}:? (?!<left |<secret>)[(\[<])(?!\w+ \d+\))(.*)(?=[)\]>])",
     r"(\w\()(.{0,200})(?=\): value)",

@@ -2,6 +2,7 @@
 
 Everything that blackstart prints passes these rules, including commands that must work as printed.
 So each rule needs a context that marks a secret, and keeps quotes, references and paths.
+Where the end of a password is ambiguous, they mask too much.
 """
 
 from __future__ import annotations
@@ -44,7 +45,11 @@ _QUOTED = (
 )
 _START = r"(?:\b|(?<=\\[nrt]))"
 """Matches the start of a word, also after an escaped line break."""
-_END = rf"{_QUOTE}|\\[rn]|</"
+_END = rf"{_QUOTE}|\\[rn]|</|”"
+_OPEN_END = f"{REDACTED}\0"
+"""Stands for the start of an unquoted password, until all rules have seen the text after it."""
+_REST_OF_PASSWORD = rf"(?:{_QUOTE}(?=\w)|(?!{_END})[^\r\n“])*+"
+"""Matches what may still belong to such a password: the rest of its line or quotation."""
 _PLACEHOLDER = rf"{LEFT_OUT}|&lt;(?:secret|left out)&gt;"
 _GAP = r"(?>(?:\s|\\+n|[E+>-](?= )){0,80})"
 """Matches the space between a list's items, with the margin of pytest's tracebacks and diffs."""
@@ -172,20 +177,25 @@ class _Rule:
             return match[0]
         is_in_json = value.isdecimal() and re.search(r'":\s*$', match[0][:start])
         replacement = f'"{REDACTED}"' if is_in_json else REDACTED
+        is_password = re.search(r"(?i)pass|pw|psk|secret", match.groupdict().get("name") or "")
+        if is_password and group == "value" and not is_in_json:
+            replacement = _OPEN_END
         return match[0][:start] + replacement + match[0][start + len(value) :]
 
 
 def _url_rules() -> Iterator[_Rule]:
     yield _Rule("@", r"https?://" + _token(r"[^\s/:@\"']+") + "@")
-    # HOST:PORT/PATH@ also reads as USER:PASSWORD@, so the host or the path must be unmistakable.
-    host = r"(?:(?:\d+\.){3}\d+|localhost|(?:(?<=http://)|(?<=https://))[\w-]+\.[\w.-]+)"
-    query = r"\?[\w.%\[\]-]{1,64}="
-    path = rf"(?-i:(?:/[a-z][a-z0-9._-]*)+(?:{query}|/[a-z0-9._-]*@)|/@|/{query})"
+    # HOST:PORT/PATH@ also reads as USER:PASSWORD@, so the host or the query must be unmistakable.
+    host = r"(?:(?:\d+\.){3}\d+|localhost)"
+    path = r"(?-i:/@|(?:(?:/[a-z][a-z0-9._-]*)+|/)\?[\w.%\[\]-]{1,64}=)"
     endpoint = rf"\[[\da-f:]+\]|{host}:\d{{1,5}}[/?]|[\w.-]+:\d{{2,5}}{path}"
     user = rf"//(?!(?-i:USER:PASSWORD@)|{endpoint})[^\s/:@\"']*+:"
     # The password may contain an @, and so may the path after a port.
-    up_to_host = r"[^\s\"']{1,512}?(?=@[\w.-]{1,253}:\d{1,5}/)|[^\s\"']{1,512}"
+    characters = r"""(?:[^\s"']|(?<=\w)["'](?=\w)){1,512}"""
+    up_to_host = rf"{characters}?(?=@[\w.-]{{1,253}}:\d{{1,5}}/)|{characters}"
     yield _Rule("@", user + _token(up_to_host) + "@(?!sha256:)")
+    with_spaces = r"""(?!\d)[^\s"'@]{1,128}(?: [^\s"'@/]{1,64}){1,8}"""
+    yield _Rule("@", user + _token(with_spaces) + "@")
     start = r"(?:[?&]|&amp;|%3F|%26)"
     value = r"(?:=|%3D)" + _token(rf"(?>(?:(?!{_END}|%26)[^\s&#])+)")
     name = (
@@ -193,7 +203,7 @@ def _url_rules() -> Iterator[_Rule]:
         r"|code|sid|otp|pin|pw"
     )
     hint = r"\?|&|%3f|%26"
-    yield _Rule(hint, rf"{start}(?:{name}){value}")
+    yield _Rule(hint, rf"{start}(?P<name>{name}){value}")
     yield _Rule(hint, rf"{start}[pt]{value}", lambda _, value: not value.isdecimal())
     yield _Rule(hint, rf"{start}[\w.-]{{1,40}}{value}", _is_opaque)
     # URLs that grant access by themselves
@@ -271,6 +281,7 @@ def _setting_rules() -> Iterator[_Rule]:
     yield _Rule("auth|login|credentials", login + _COMMA + _QUOTED)
     value = _value(r"\s,;&")
     yield _Rule(_NAME_HINT, rf"(?P<name>{_NAME}){_SUFFIX}{separator}{value}", _is_setting)
+    yield _Rule("pass", r"(?P<name>pass(?:word|phrase))=" + _token(r"[,;&]+\w+"))
     yield _Rule(_NAME_HINT, rf"<\w{{0,40}}?{_NAME}>" + _token(r"[^<>\n]+") + "</")
     yield _Rule("pass|identified", rf"{_START}(?:password|passphrase|identified by) {_QUOTED}")
     # {"name": "DB_PASSWORD", "value": "VALUE"}, or the same in YAML
@@ -327,6 +338,7 @@ def _replace_in_line(line: str) -> str:
     for rule in _rules():
         if rule.hint in present:
             line = _compile(rule.pattern).sub(rule.replace, line)
+    line = re.sub(_OPEN_END + _REST_OF_PASSWORD, REDACTED, line)
     return re.sub(r"""https?://[^\s"'<>]+""", _replace_generated_segments, line)
 
 

@@ -246,7 +246,7 @@ def test_no_file_of_a_drill_shows_one(
         return read(drills / name / "journal.jsonl")
 
     rejected = run("one", f"mount -o username=me,password={secret} failed")
-    assert "password=<secret> failed" in str(rejected.of("judgement")[0].data)
+    assert "username=me,password=<secret>" in str(rejected.of("judgement")[0].data)
     (changed,) = run("two", "").of("differences")
     assert "changing" in str(changed.data)
     files = [path for path in root.rglob("*") if path.is_file()]
