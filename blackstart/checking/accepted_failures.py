@@ -49,6 +49,11 @@ def raise_unless_accepted(failure: Found) -> None:
     scope.deferred.append(failure)
 
 
+def is_accepted(item: str) -> bool:
+    """Return whether the inventory accepts an item of the running check."""
+    return item in _scope.get(_AcceptedFindingScope(())).accepted
+
+
 def omit_accepted_unless_all[T](items: Iterable[T], name: Callable[[T], str]) -> list[T]:
     """Omit accepted items while others remain, so that a fix does not touch them."""
     every, accepted = list(items), _scope.get(_AcceptedFindingScope(())).accepted

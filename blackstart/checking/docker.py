@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from collections.abc import Iterator, Sequence
 
 import pytest
 
 from blackstart.checking import HostBootView, value_of
-from blackstart.checking.compose import matches_compose_project
 from blackstart.errors import Unproven
 from blackstart.model.hosts import fstab
 from blackstart.model.hosts.boot import HostBootFacts
@@ -19,6 +17,7 @@ from blackstart.model.hosts.boot_commands import (
     commands_run_at_boot,
     find_boot_script_running,
 )
+from blackstart.model.hosts.container_commands import is_in_compose_command, matches_compose_project
 from blackstart.model.hosts.docker import ContainerStarterUnit, DockerContainer, DockerFacts
 from blackstart.model.hosts.storage import MountedFilesystem
 from blackstart.model.hosts.units import (
@@ -193,23 +192,6 @@ def _is_started_by_script(
         return True
     acts = commands_run_at_boot(acts, units)
     return any(is_in_compose_command(item, act, acts) for act in commands_run_at_boot(begun, units))
-
-
-def is_in_compose_command(
-    container: DockerContainer, command: BootCommand, commands: Iterable[BootCommand]
-) -> bool:
-    """Return whether one of the ``commands`` runs Compose on the container's project."""
-    program, words = command.program, command.words
-    if program != "docker-compose" and (program != "docker" or "compose" not in words):
-        return False
-    paths = [*(word for word in words if "/" in word), *working_directories(commands, command.file)]
-    names = [name for key, name in pairwise(words) if key in ("-p", "--project-name")]
-    return matches_compose_project(container, paths, names)
-
-
-def working_directories(acts: Iterable[BootCommand], file: str) -> list[str]:
-    """Return the directories that a script or unit changes into."""
-    return [word for act in acts if (act.file, act.program) == (file, "cd") for word in act.words]
 
 
 def is_managed_by_other_container(item: DockerContainer, docker: DockerFacts) -> bool:

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from blackstart.checking import value_of
+from blackstart.checking.state_gaps import unavailable_part_error
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.units import CUSTOM_UNIT_DIRECTORIES, LoadedSystemdUnit
 from blackstart.model.hosts.unsaved import VolatileDirectory
 from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.model import ServiceDirectoryState
+from blackstart.observe.hoststate.model import (
+    HostState,
+    ServiceDirectoryState,
+    StateReadErrorKind,
+    error_kind,
+)
 from blackstart.observe.hoststate.subjects.directories import LEAST_FILES
 
 REWRITTEN_S = 600.0
@@ -52,6 +59,49 @@ def directories_lost_at_boot(
         ]
         if written and not _is_regenerated(directory, written, units):
             yield directory
+
+
+def databases_lost_at_boot(host: str, state: HostState, facts: HostBootFacts) -> dict[str, str]:
+    """Map each directory in which a boot deletes a database with data to the database's owner."""
+    if error_kind(state.directories) not in (None, StateReadErrorKind.FAILED):
+        raise unavailable_part_error(host, state.directories.error)
+    saved = [
+        path
+        for use in value_of(facts.volatile_path_uses)
+        if use.key.startswith("ExecStop")
+        for path in use.paths
+    ]
+    candidates = [
+        directory
+        for directory in _database_directories(state)
+        if not any(is_below(directory.path, path) for path in saved)
+        if directory.path not in map(posixpath.dirname, saved)
+        if any(
+            _PRIVATE_TMP.sub("", wiped.path) == directory.path
+            for wiped in value_of(facts.directories_wiped_at_boot)
+            if directory.owner in wiped.path or not _PRIVATE_TMP.match(wiped.path)
+        )
+    ]
+    return {lost.path: lost.owner for lost in directories_lost_at_boot(candidates, facts)}
+
+
+def _database_directories(state: HostState) -> Iterator[ServiceDirectoryState]:
+    """Yield the host's directory of each database with data. Redis may be a cache."""
+    paths = [
+        (directory, posixpath.dirname(f"{directory.source or directory.path}/{name}".rstrip("/")))
+        for directory in value_of(state.directories).values()
+        for name, filled in directory.sqlite_filled.items()
+        if filled
+    ]
+    paths += (
+        (ServiceDirectoryState(owner=server.owner, role="", path=server.path), server.path)
+        for server in (state.databases.value or {}).values()
+        if not server.read_only and any(database.filled for database in server.databases.values())
+    )
+    for directory, path in paths:
+        path = re.sub("^/var/run/", "/run/", path)  # noqa: PLW2901
+        location = {"kind": "directory", "path": path, "source": directory.source and path}
+        yield directory.model_copy(update={**location, "sqlite": {"": 1}})
 
 
 def _is_regenerated(

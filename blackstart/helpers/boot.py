@@ -20,7 +20,7 @@ from blackstart.checking.volatile import (
     is_created_at_boot,
     paths_missing_at_boot,
 )
-from blackstart.checking.volatile_data import directories_lost_at_boot
+from blackstart.checking.volatile_data import databases_lost_at_boot, directories_lost_at_boot
 from blackstart.model.hosts.boot_commands import (
     commands_run_at_boot,
     find_boot_script_running,
@@ -97,6 +97,7 @@ __all__ = [
     "config_files_changed_since_start",
     "container_inputs_from_tmpfs",
     "create_path_at_boot_fix",
+    "databases_lost_at_boot",
     "directories_lost_at_boot",
     "enable_linger",
     "enable_units",

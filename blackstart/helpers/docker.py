@@ -21,6 +21,7 @@ from blackstart.checking.docker import (
 )
 from blackstart.checking.recreated_containers import databases_lost_with, find_recreated_containers
 from blackstart.model.repairs.containers import STARTS_STOPPED_CONTAINERS, set_restart_policy
+from blackstart.verify.verification.container_history import track_containers
 
 __all__ = [
     "BOOT_RESTART_POLICIES",
@@ -44,6 +45,7 @@ __all__ = [
     "mounts_not_awaited_by_docker",
     "running_permanent_containers",
     "set_restart_policy",
+    "track_containers",
     "units_starting_container",
     "without_temporary_containers",
 ]

@@ -1,6 +1,6 @@
 """Public helpers for the text, root cause and fix of a finding."""
 
-from blackstart.checking.accepted_failures import omit_accepted_unless_all
+from blackstart.checking.accepted_failures import is_accepted, omit_accepted_unless_all
 from blackstart.checking.fixes import (
     DAEMON_RELOAD_COMMAND,
     EDITOR_COMMAND,
@@ -46,6 +46,7 @@ __all__ = [
     "edit_lines_command",
     "first_cause_if_all_known",
     "format_duration",
+    "is_accepted",
     "join_fixes",
     "needs_root_cause",
     "offline_node_cause",

@@ -52,6 +52,8 @@ class DockerContainer(Record):
         removed: Whether it is removed when it stops (``--rm``).
         listens: Its dynamic addresses on which a server listens. Each is ``written`` in its
         arguments, environment or configuration, ``resolved`` at run time, or ``unknown``.
+        volume_targets: Where its named and anonymous volumes are mounted inside it.
+        creation_lead_s: Like ``lead_s``, for its creation.
     """
 
     model_config = stored_keys(is_temporary="passing")
@@ -80,6 +82,8 @@ class DockerContainer(Record):
     old_compose: bool = False
     removed: bool = False
     listens: Mapping[str, Literal["written", "resolved", "unknown"]] = {}
+    volume_targets: tuple[str, ...] = ()
+    creation_lead_s: float | None = None
 
 
 class ComposeDefinition(Record):

@@ -16,7 +16,14 @@ from blackstart.linux.cgroups import CgroupOwner, locate
 from blackstart.linux.systemd import listed_units, parse_blocks, show_arguments
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.undo import ENGINE_RUNS
+from blackstart.model.hosts.boot_commands import BootCommand
+from blackstart.model.hosts.container_commands import (
+    commands_of_unit,
+    find_compose_targets,
+    has_command_for,
+)
 from blackstart.model.outages.subjects import AT_ONCE
+from blackstart.observe.collect.host.boot_commands import ACTS, parse_boot_commands
 from blackstart.observe.services.containers import (
     ContainerInspectRow,
     describe_container,
@@ -29,6 +36,7 @@ from blackstart.pace import paced
 
 READ_S = paced(180.0)
 _SHELL = sections.ShellScriptFile(__file__)
+_ENGINE_PATHS = ("/run/docker.sock", "/run/libpod")
 _DEPENDENTS = ("RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
 _NEEDED_BY = ("RequiredBy", "RequisiteOf", "BoundBy", "WantedBy", "UpheldBy")
 _ACTIONS = ("FailureAction", "SuccessAction", "StartLimitAction")
@@ -37,7 +45,7 @@ _PROPERTIES = (
     *("Id", "Names", "ActiveState", "Type", "MainPID", "ControlGroup", "Transient", "Restart"),
     *("TriggeredBy", "RefuseManualStop", "RefuseManualStart", "UnitFileState"),
     *("WantedBy", "ExecStop", "DropInPaths", "Wants", "ConditionResult"),
-    *("StopWhenUnneeded", "UpheldBy"),
+    *("StopWhenUnneeded", "UpheldBy", "FragmentPath"),
     *_DEPENDENTS,
     *_ACTIONS,
 )
@@ -70,6 +78,7 @@ def script() -> tuple[sections.ScriptSection, ...]:
         sections.shell_section("processes", 40, _SHELL("processes")),
         sections.shell_section("containers", 40, containers),
         sections.only_if_installed(connections, "ss", ":"),
+        *(sections.only_if_path_exists(acts, *_ENGINE_PATHS) for acts in ACTS.sections),
     )
 
 
@@ -141,7 +150,33 @@ def parse_services(host: str, output: Mapping[str, Sequence[str]]) -> HostServic
             _add_dependent(services, service_key(parent, container.engine), container.key)
         for name, unit in units.items():
             _link_to_unit(services, container, unit, owned[name])
+    commands = parse_boot_commands(tuple(output["acts"]))
+    for name, unit in units.items():
+        if services[name].is_running and not services[name].is_job:
+            for key in _find_controlled(unit, containers, commands):
+                _add_dependent(services, name, key)
     return HostServices(host, services)
+
+
+def _find_controlled(
+    unit: Mapping[str, str],
+    containers: Sequence[ContainerInspectRow],
+    boot_commands: Sequence[BootCommand],
+) -> list[str]:
+    """Return the keys of the containers that a unit's commands may stop or replace.
+
+    Even a plain ``compose up -d`` replaces a container whose image or definition has changed.
+    """
+    commands = commands_of_unit(unit["Id"], unit.get("FragmentPath", ""), boot_commands)
+    if not commands:
+        return []
+    candidates = [container.as_compose_container() for container in containers]
+    targets = find_compose_targets(candidates, {"up", "down", "stop", "rm"}, commands)
+    return [
+        container.key
+        for container in containers
+        if container.key in targets or has_command_for(container.name, ("stop", "rm"), commands)
+    ]
 
 
 def _owner_of(

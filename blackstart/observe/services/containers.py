@@ -8,6 +8,8 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from blackstart.model.faults.service_target import Manager, Namespace, service_key
+from blackstart.model.hosts.docker import DockerContainer
+from blackstart.observe.collect.host.docker import absolute_compose_files
 from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.observe.services.model import HostService
 
@@ -16,6 +18,7 @@ _FIELDS = (
     *("HostConfig.Privileged", "HostConfig.Devices", "HostConfig.CapAdd", "HostConfig.NetworkMode"),
     *("HostConfig.PidMode", "HostConfig.IpcMode", "State.Status", "State.StartedAt"),
 )
+_COMPOSE_LABELS = ("project", "service", "project.config_files", "project.working_dir", "oneoff")
 _ORCHESTRATORS = {
     "com.docker.swarm.": "Swarm",
     "io.kubernetes.": "Kubernetes",
@@ -59,6 +62,22 @@ class ContainerInspectRow(NamedTuple):
     def is_called(self, reference: str, engine: str) -> bool:
         """Return whether a name, an ID or a short ID on an engine's command line means this one."""
         return engine == self.engine and reference in (self.name, self.id, self.id[:12])
+
+    def as_compose_container(self) -> DockerContainer:
+        """Return the container with the fields that identify it in Compose, named by its key."""
+        project, service, files, directory, one_off = (
+            (self.labels or {}).get(f"com.docker.compose.{key}", "") for key in _COMPOSE_LABELS
+        )
+        return DockerContainer(
+            name=self.key,
+            state=self.status,
+            restart_policy="",
+            project=project,
+            service=service,
+            files=absolute_compose_files(tuple(filter(None, files.split(","))), directory),
+            one_off=one_off == "True",
+            swarm=False,
+        )
 
 
 def inspect_template(engine: Manager) -> str:

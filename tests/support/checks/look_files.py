@@ -140,6 +140,7 @@ class Look:
                 "host": "a1",
                 "host_boot_facts": {"a1": _host(self.parts)},
                 "host_states": states,
+                "recreated_by_boots": lambda _: self.parts.get("recreated", "").split(),
             }
         if "pending_upgrades" in fixtures:
             said = look_upgrades.answers()

@@ -18,7 +18,9 @@ class Host:
     """Builds the output of each section."""
 
     output: dict[str, list[str]] = field(
-        default_factory=lambda: {"units": [], "processes": [], "containers": [], "connections": []}
+        default_factory=lambda: {
+            name: [] for name in ("units", "processes", "containers", "connections", "acts")
+        }
     )
     last_pid: int = 100
 

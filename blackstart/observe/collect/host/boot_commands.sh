@@ -4,7 +4,7 @@
 #: acts
 # Only the names and paths of these programs are printed; for `docker run`, only the container name.
 # Programs from the distribution are not treated as the user's scripts. A cron job that runs at
-# least hourly counts as running at boot, and so does the removal of a container at shutdown.
+# least hourly counts as running at boot, and so does a container's stop or removal at shutdown.
 within=/
 mounts='(mount\.[a-z0-9]+|systemd-mount|sshfs|mergerfs|gocryptfs|encfs|bindfs|s3fs|ntfs-3g|juicefs)[[:space:]]'
 programs='(mount|cryptsetup|docker|docker-compose|podman|systemctl|service|swapon|cd|zfs|zpool|ifup|nmcli|ip|chmod|chown|chgrp|setfacl|ln)[[:space:]]'
@@ -125,7 +125,7 @@ set -f
 hook='^[[:space:]]*(P(re|ost)Up[[:space:]]*=|notify(_master)?[[:space:]])|^[^#]*[[:space:],]RUN[+]?='
 often='([0-9*/,-]+[[:space:]]+[*][[:space:]]+[*][[:space:]]+[*][[:space:]]+[*]|@hourly)[[:space:]]'
 own='^(@reboot[[:space:]]|Exec(Start|StartPre|StartPost)=|[[:space:]]*(pre-|post-)?up[[:space:]])'
-removal='^ExecStop(Post)?=[^;&|]*(docker|podman)[^;&|]* (rm|down)( |$)'
+removal='^ExecStop(Post)?=[^;&|]*(docker|podman)[^;&|]* (rm|down|stop)( |$)'
 told=''
 [ $# -eq 0 ] || told=$(grep -HsE -e "$own" -e "^$often" -e "$hook" -e "$removal" \
     -e '^WorkingDirectory=' -- "$@")

@@ -84,7 +84,8 @@ _FIELDS = (
     f'index .Config.Labels "{_COMPOSE}.version"',
     ".HostConfig.AutoRemove",
     ".NetworkSettings.Networks",
-    ".State.Pid",  # last: the script reads it
+    ".State.Pid",  # second to last: the script reads it
+    ".Created",
 )
 _SH = ShellScriptFile(__file__)
 _ASKED_FIRST = _SH("asked_first")
@@ -150,7 +151,7 @@ def _parse_container(
 ) -> DockerContainer:
     name, state, policy, project, service, files, one_off, swarm, _, *more = record
     mounts, devices, ports, network, needs, made_of, typed, started, *rest = more
-    directory, version, removed, networks, pid = rest
+    directory, version, removed, networks, pid, created = rest
     static = {(it.get("IPAMConfig") or {}).get("IPv4Address") for it in (networks or {}).values()}
     named = tuple(filter(None, (files or "").split(",")))
     sources = [bound.get(item.get("Name", ""), item["Source"]) for item in mounts or ()]
@@ -163,7 +164,7 @@ def _parse_container(
         restart_policy=policy or "no",
         project=project or "",
         service=service or "",
-        files=_absolute_compose_files(named, directory or ""),
+        files=absolute_compose_files(named, directory or ""),
         directory=directory or "",
         old_compose=version.startswith("1.") if version else any(map(_is_relative, named)),
         removed=bool(removed),
@@ -182,6 +183,10 @@ def _parse_container(
         healthy_first=tuple(sorted(item[0] for item in waits if "service_healthy" in item)),
         made_of=made_of or "",
         lead_s=seconds_before_ready(started, ready),
+        creation_lead_s=seconds_before_ready(created, ready),
+        volume_targets=tuple(
+            mount.get("Destination", "") for mount in mounts or () if mount.get("Type") == "volume"
+        ),
         is_temporary=bool(typed) and not (project or ports) and (policy or "no") == "no",
         ports=tuple(
             sorted(
@@ -205,7 +210,7 @@ def _is_relative(name: str) -> bool:
     return not name.startswith("/") and _is_regular_path(name)
 
 
-def _absolute_compose_files(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
+def absolute_compose_files(files: tuple[str, ...], directory: str) -> tuple[str, ...]:
     """Make the Compose file paths in a container's labels absolute.
 
     Compose 1 records the paths as the user typed them, plus the ``directory`` of the first file.

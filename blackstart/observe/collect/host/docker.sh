@@ -82,7 +82,7 @@ listeners() {
 }
 printf '%s\n' "$found" | {
     while read -r line; do
-        pid=${line##*,}; pid=${pid%]}
+        pid=${line%,*}; pid=${pid##*,}
         case $pid in ''|0|*[!0-9]*) continue ;; esac
         case $line in *'"IPAddress":"'[0-9]*) listeners "$pid" "$line" & ;; esac
     done

@@ -25,7 +25,7 @@ from blackstart.observe.hoststate.agent.mounts import is_below, mount_at, mounts
 from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.settings import configured_paths
 from blackstart.observe.hoststate.agent.sqlite import measure_databases
-from blackstart.observe.hoststate.agent.walk import SCRATCH, count_files
+from blackstart.observe.hoststate.agent.walk import SCRATCH, SCRATCH_FILE, count_files
 
 MOST_PER_OWNER = 24
 MOST_LINKED = 6
@@ -54,6 +54,8 @@ _THROWAWAY_VARIABLES = ("CACHE_DIRECTORY", "LOGS_DIRECTORY", "TMPDIR")
 _NEUTRAL_PREFIX = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm|mnt/cache)/")
 """Matches a start of a path that says nothing about the worth of the files below it."""
 _VOLATILE = re.compile(r"/(tmp|var/tmp|run|var/run|dev/shm)/")
+_LOOSE_DATABASE = re.compile(r"/(tmp|dev/shm)/[^/]+")
+"""Matches a file in a shared directory, which is never counted as a whole."""
 _DATA_ROLE = re.compile(r"(?i)open files|[^/]*(data|db|state|stor)")
 
 
@@ -136,6 +138,9 @@ def _named_paths(
         lasting = [it for it in files if not _VOLATILE.match(it) or it.endswith((".db", ".sqlite"))]
         for path in sorted({posixpath.dirname(it) for it in lasting}, key=len)[:4]:
             yield f"open files in {path}", path, process.pid
+        for path in sorted(filter(_LOOSE_DATABASE.fullmatch, lasting))[:4]:
+            if not SCRATCH_FILE.search(posixpath.splitext(posixpath.basename(path))[0]):
+                yield f"open files in {path}", path, process.pid
     if not first.container:
         yield f"state in {state}", state, first.pid
         for name, path in configured_paths(first, disks).items():

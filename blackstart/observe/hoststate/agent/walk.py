@@ -24,7 +24,7 @@ SCRATCH = re.compile(
     r"|incomplete|trash|previews?|segments?|hls|staging|pg_wal|pg_stat(_tmp)?|wal)($|[^a-z])"
 )
 """Matches the names of directories, options and variables whose files are not worth keeping."""
-_SCRATCH_FILE = re.compile(
+SCRATCH_FILE = re.compile(
     r"(-wal|-shm|-journal|\.(pid|lock|te?mp|part|swp|cache|log(\.\w+)*))$"
     r"|^(sess_|te?mp[\w.-]{6,8}$|scratch|nohup\.out$)|(cache|session|thumb|queue).*\.(db|sqlite3?)$"
 )
@@ -62,7 +62,7 @@ def count_files(
             continue
         for entry in entries:
             name = os.path.join(relative, entry.name)
-            is_scratch = entry.name.startswith(CANARY_PREFIX) or _SCRATCH_FILE.search(entry.name)
+            is_scratch = entry.name.startswith(CANARY_PREFIX) or SCRATCH_FILE.search(entry.name)
             if is_scratch or is_excluded(name):
                 continue
             if shallow:

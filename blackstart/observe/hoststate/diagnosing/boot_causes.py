@@ -45,7 +45,7 @@ from blackstart.observe.hoststate.diagnosing.persistent_losses import (
     moved_addresses,
 )
 from blackstart.observe.hoststate.diagnosing.predictions import (
-    MISSING_VOLUME_CHECK,
+    DATABASE_CHECKS,
     UNSAVED_CHANGE_CHECKS,
     checks_predicting,
 )
@@ -213,7 +213,7 @@ def _narrow_to(owner: str, check: FailedCheck, before: HostState) -> FailedCheck
 def _diagnosis_of(check: FailedCheck, *, is_explained: bool) -> _ServiceFailureDiagnosis:
     """Repeat a check's fix, unless an earlier version has stored it without its data."""
     cause = f"the check {check.name} had {'warned' if check.is_warning else 'failed'}"
-    if is_explained or check.name == MISSING_VOLUME_CHECK:  # it is too late to copy the data
+    if is_explained or check.name in DATABASE_CHECKS.split():  # it is too late to copy the data
         return _ServiceFailureDiagnosis(cause)
     fix = check.fix if isinstance(check.fix, Fix) else ""
     if isinstance(fix, Fix) and check.is_warning:  # the risk may not be the cause

@@ -53,7 +53,7 @@ ABSENT_MOUNT_CHECKS = (
 """The checks that fail if the next boot would not mount a file system."""
 _UNSAVED = " ".join(UNSAVED_CHANGE_CHECKS)
 DYNAMIC_ADDRESS_CHECK = "containers_are_not_reached_by_dynamic_addresses"
-MISSING_VOLUME_CHECK = "containers_keep_their_databases"
+DATABASE_CHECKS = "containers_keep_their_databases services_keep_their_databases"
 _EDITED = "settings_in_use_survive_a_reboot"
 _UNTESTED = "saved_settings_are_in_effect"
 _CAN_START = (
@@ -195,12 +195,12 @@ CAUSES = (
            limit=_ALREADY_LOST),
     _cause("databases", "a database that is empty, or has another data directory",
            "subjects.databases:_compare_servers subjects.databases:_compare_server",
-           f"services_keep_their_data containers_keep_their_data {MISSING_VOLUME_CHECK}",
+           f"services_keep_their_data containers_keep_their_data {DATABASE_CHECKS}",
            f"the checks find only data in memory, in /tmp or on no volume; {_VALID_EDIT}"),
     _cause("directories", "a directory that is empty, unreadable or on another file system",
            "subjects.directories:_compare_directory",
            f"services_keep_their_data containers_keep_their_data {_LATE_MOUNT} "
-           f"{MISSING_VOLUME_CHECK} services_rely_on_no_unsaved_change",
+           f"{DATABASE_CHECKS} services_rely_on_no_unsaved_change",
            "what tmpfiles.d or a script deletes or changes at boot is not examined"),
     _cause("killed", "a service that the shutdown killed", "subjects.previous_boot:_compare_killed",
            limit=_BY_SHUTDOWN),

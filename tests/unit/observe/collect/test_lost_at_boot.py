@@ -227,7 +227,7 @@ def container(top, files, *, socket="020011AC", static=None):
     if "root/etc/hosts" not in files:
         os.utime(write(top, "proc/70/root/etc/hosts", "172.17.0.2 web\n"), (50, 50))
     network = {"IPAMConfig": static and {"IPv4Address": static}, "IPAddress": "172.17.0.2"}
-    record = ["/web", "running", "always", *[None] * 17, {"bridge": network}, 70]
+    record = ["/web", "running", "always", *[None] * 17, {"bridge": network}, 70, ""]
     write(top, "inspect", json.dumps(record, separators=(",", ":")) + "\n")
     tool(top, "systemctl", ":")
     tool(top, "docker", f'case "$1 $2" in "ps -aq") echo a ;; inspect*) cat {top}/inspect ;; esac')

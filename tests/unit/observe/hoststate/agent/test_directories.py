@@ -92,6 +92,9 @@ def test_variables_name_directories_except_disposable_ones(host, environment, pa
     [
         ("/srv/app/index", "/srv/app"),
         ("/run/app/state.db", "/run/app"),
+        ("/dev/shm/notes.db", "/dev/shm/notes.db"),
+        ("/dev/shm/tmpx7k2m9qa.db", None),
+        ("/dev/shm/cache.db", None),
         ("/run/app/control", None),
         ("/srv/app/index (deleted)", None),
         (f"/srv/app/{CANARY_PREFIX}1", None),

@@ -139,10 +139,12 @@ databases, a database that is empty, or has another data directory:
   services_keep_their_data: services-keep-their-data / a database is on a tmpfs
   containers_keep_their_data: containers-keep-their-data / data of a database
   containers_keep_their_databases: containers-keep-their-databases / a database server publishes
+  services_keep_their_databases: services-keep-their-databases / PostgreSQL
 directories, a directory that is empty, unreadable or on another file system:
   services_keep_their_data: services-keep-their-data / a wiki
   containers_keep_their_data: containers-keep-their-data / data on a RAM disk
   containers_keep_their_databases: containers-keep-their-databases / a unit runs the container with --rm
+  services_keep_their_databases: services-keep-their-databases / SQLite is in /tmp
   containers_wait_for_network_mounts: docker-before-its-nas / films are on the NAS
   containers_wait_for_local_mounts: snapraid-and-mergerfs / the pool has nofail
   services_rely_on_no_unsaved_change: services-rely-on-no-unsaved-change / the source of
