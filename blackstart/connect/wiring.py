@@ -121,6 +121,9 @@ def connect(  # noqa: PLR0913
     clock, reachability = clock or SystemClock(), UnreachableEndpoints()
     survey = purpose if census is None else None
     here = here or local_nodes(inventory)
+    connect_for_checks = partial(
+        connect, inventory, rack_secrets=rack_secrets, here=here, purpose="checks"
+    )
     with ExitStack() as stack:
         over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets, here, reachability))
         runner: CommandRunner = over_ssh
@@ -244,6 +247,7 @@ def connect(  # noqa: PLR0913
             rejected_configs=partial(find_rejected_configs, site_runner),
             cluster_views=views,
             missing_passwords=partial(describe_missing_passwords, inventory, over_ssh, local),
+            connect_for_checks=connect_for_checks,
             census=census,
             slowness_notice=describe_slow_hosts(factors),
             background_runner=with_container_guests(inventory, background_runner),

@@ -620,6 +620,8 @@ class SiteDrivers:
     """A ``observe.monitors.reader.MonitorReader``; ``None`` for twins and simulations."""
     missing_passwords: Callable[[], Mapping[str, str]] = dict
     """Returns the problem and its remedy for each host on which sudo has lacked a password."""
+    connect_for_checks: Callable[[], AbstractContextManager[SiteDrivers]] | None = None
+    """Connects again, as ``verify`` does: with the undeclared guests. ``None`` if simulated."""
     census: UndeclaredSiteWorkloads | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None

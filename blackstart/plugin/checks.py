@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Generator, Sequence
+from collections.abc import Collection, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import UTC, date, datetime
 from itertools import takewhile
@@ -104,7 +104,7 @@ class FindingsPlugin:
         error = call.excinfo.value if call.excinfo else None
         endings = verified_results(item, error) if is_shipped(item) else [(None, error)]
         found = [
-            _masked(finding_of(item, raised, self._inventory.site, self._names, target))
+            mask_finding(finding_of(item, raised, self._inventory.site, self._names, target))
             for target, raised in endings
         ]
         self.found += found
@@ -202,32 +202,41 @@ def finding_of(
     URL or port) is not among the site's ``names`` also concerns the whole site.
     """
     marker = item.get_closest_marker("claim")
-    given = marker.kwargs if marker else {}
+    name = getattr(item, "originalname", item.name).removeprefix("test_")
     target, known = (one_of_several, True) if one_of_several else _target_of_check(item, site)
-    elsewhere = () if known or target in names else (site,)
-    said: dict[str, Any] = {
-        "check": getattr(item, "originalname", item.name).removeprefix("test_"),
+    fields: dict[str, Any] = {
+        "check": name,
         "target": target,
-        "severity": Severity(given.get("severity", Severity.CRITICAL)),
-        "breaks": FindingImpact(given.get("breaks", FindingImpact.BOOT)),
-        "incident": given.get("incident"),
-        "harms": tuple(given.get("harms", ())),
-        "claim": _describe_check(item),
-        "touches": elsewhere,
+        "claim": summarise_check(getattr(item, "function", None), name),
+        "touches": () if known or target in names else (site,),
         "own": None if shipped_module_name(item.path) else item.nodeid.partition("::")[0],
     }
     if isinstance(error, Unproven) and error.because == SUPPRESSED:  # concerns every operation
-        said |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}
+        fields |= {"severity": Severity.CRITICAL, "harms": (), "touches": (site,)}
+    return finding_from_error(error, marker.kwargs if marker else {}, fields)
+
+
+def finding_from_error(
+    error: BaseException | None, claim: Mapping[str, Any], fields: Mapping[str, Any]
+) -> Finding:
+    """Build a finding from a check's error, the arguments of its ``claim``, and known fields."""
+    values: dict[str, Any] = {
+        "severity": Severity(claim.get("severity", Severity.CRITICAL)),
+        "breaks": FindingImpact(claim.get("breaks", FindingImpact.BOOT)),
+        "incident": claim.get("incident"),
+        "harms": tuple(claim.get("harms", ())),
+        **fields,
+    }
     if isinstance(error, Unproven) and not error.blocks:
-        said["severity"] = Severity.WARNING
+        values["severity"] = Severity.WARNING
     if error is None:
-        return Finding(verdict=Verdict.PASS, **said)
+        return Finding(verdict=Verdict.PASS, **values)
     if isinstance(error, pytest.skip.Exception):
-        return Finding(verdict=Verdict.PASS, not_applicable=error.msg, **said)
+        return Finding(verdict=Verdict.PASS, not_applicable=error.msg, **values)
     if isinstance(error, Found):
         if error.harms is not None:
-            said["harms"] = error.harms
-        said["touches"] = (*error.touches, *elsewhere)
+            values["harms"] = error.harms
+        values["touches"] = (*error.touches, *fields.get("touches", ()))
         return Finding(
             verdict=Verdict.FAIL,
             problem=error.problem,
@@ -235,19 +244,19 @@ def finding_of(
             fix=error.fix,
             because=error.because,
             items=error.items,
-            **said,
+            **values,
         )
     if isinstance(error, AssertionError):  # a user's check with a plain assert
-        return Finding(verdict=Verdict.FAIL, problem=_describe_assertion(str(error)), **said)
+        return Finding(verdict=Verdict.FAIL, problem=_describe_assertion(str(error)), **values)
     # A check that crashed has observed nothing, so the site neither passes nor fails.
     if not isinstance(error, BlackstartError):
-        return Finding(verdict=Verdict.UNPROVEN, problem=f"the check crashed: {error!r}", **said)
+        return Finding(verdict=Verdict.UNPROVEN, problem=f"the check crashed: {error!r}", **values)
     problem, fix = (error.problem, error.fix) if isinstance(error, Unproven) else (str(error), "")
-    said |= {"problem": problem, "fix": fix, "because": error.because}
-    return Finding(verdict=Verdict.UNPROVEN, **said)
+    values |= {"problem": problem, "fix": fix, "because": error.because}
+    return Finding(verdict=Verdict.UNPROVEN, **values)
 
 
-def _masked(finding: Finding) -> Finding:
+def mask_finding(finding: Finding) -> Finding:
     """Mask a finding's messages. A fix that loses a secret becomes advice: it cannot be pasted."""
     fix = finding.fix
     if mask(fix) != fix:
@@ -289,9 +298,7 @@ def _describe_assertion(text: str) -> str:
     return lines[0] + f" ({source.removeprefix(WHERE)})" * bool(source)
 
 
-def _describe_check(item: pytest.Item) -> str:
+def summarise_check(function: object, name: str) -> str:
     """Return what a check asserts: its docstring up to the notes, or else its name as words."""
-    doc = getattr(getattr(item, "function", None), "__doc__", None) or ""
-    doc = NOTES.split(doc)[0]
-    name = getattr(item, "originalname", item.name).removeprefix("test_")
+    doc = NOTES.split(function.__doc__ or "")[0] if function else ""
     return " ".join(doc.split()) or f"{name.replace('_', ' ').capitalize()}."

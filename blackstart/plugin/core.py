@@ -193,12 +193,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--refuse-blockers",
         action="store_true",
-        help="refuse a drill whose target has an open critical finding",
+        help="never ask whether to run a drill that has a blocker; refuse it",
     )
     group.addoption(
         "--confirm-blockers",
         action="store_true",
-        help="ask on the terminal before a drill whose target has an open critical finding",
+        help="ask on the terminal whether to run a drill that has a blocker, and do not refuse it",
     )
     group.addoption(
         "--findings",
@@ -647,10 +647,13 @@ def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     if (twins := config.stash.get(TWINS, None)) is not None:
         terms = replace(terms, leases=twins.leases, environment=twins.environment)
         terms = replace(terms, armed=site.inventory.site, attended=True)
-    elif simulated is None and site.inventory.rack is None:
+    elif simulated is None:
+        from blackstart.plugin.gate import with_gate
         from blackstart.plugin.known_state import with_known_state
 
-        terms = with_known_state(request, site.inventory, terms)
+        terms = with_gate(config, site, terms)
+        if site.inventory.rack is None:
+            terms = with_known_state(request, site.inventory, terms)
     observers = drill_observers(config, site.clock, simulated=simulated is not None)
     forecaster = DrillForecaster.for_site(config, site)
     own = suites.suites_of(request.node, request.node.get_closest_marker("drill"))

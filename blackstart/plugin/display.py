@@ -290,7 +290,9 @@ def drill_observers(
     logged = ProgressPrinter(clock, _line_appender(config.stash.get(LOG, Path(os.devnull))))
     if config.getoption("plan"):
         is_verbose = config.get_verbosity() > 0
-        plan = FaultPlanPrinter(write, writer.wait_until_written, display.reported, is_verbose)
+        plan = FaultPlanPrinter(
+            write, writer.wait_until_written, display.reported, is_verbose, display.set_status
+        )
         return CompositeDrillObserver((*first, logged, plan))
     if not is_brief(config):
         summary = UncapturedOutputObserver(DrillSummaryPrinter(EscapingConsole()), uncaptured)

@@ -103,13 +103,20 @@ def cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
 ) -> Mapping[str, Observed[MachineClusterReport]]:
     """Return what each node and guest that was read reports about its clusters."""
+    return observed_views(_survey(request, inventory)[0])
+
+
+def observed_views(
+    views: Mapping[str, MachineClusterReport],
+) -> Mapping[str, Observed[MachineClusterReport]]:
+    """Return each machine's report as a fact, which is unknown if the report has an error."""
     from blackstart.model.values.observed import Observed
 
     return {
         name: Observed(source=f"ssh {name}", error=view.error)
         if view.error
         else Observed(source=f"ssh {name}", value=view)
-        for name, view in _survey(request, inventory)[0].items()
+        for name, view in views.items()
     }
 
 

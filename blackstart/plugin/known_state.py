@@ -31,7 +31,6 @@ from blackstart.plugin.results import RESULTS
 from blackstart.reports.drill.recovery_times import unrecovered_subjects
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings.drill_runs import read_summary
-from blackstart.reports.findings.store import has_record
 from blackstart.runtime.directories import DRILLS, SiteDirectories, using_directories
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
@@ -50,38 +49,14 @@ _OF_FINAL_STATE = ("came-back", "nothing-else-changed", "containers-run")
 def with_known_state(
     request: pytest.FixtureRequest, inventory: Inventory, terms: DrillOptions
 ) -> DrillOptions:
-    """Return a real drill's terms with its blockers. Skips it if an earlier one left damage."""
+    """Return a real drill's terms with its record. Skips it if an earlier one left damage."""
     config = request.config
     if DAMAGE in config.stash:
         pytest.skip(config.stash[DAMAGE])
     if (run := config.stash[RESULTS].run_of(request.node)) is not None:
         run.on_close.append(partial(_note_damage, config))
         run.on_close.append(lambda _: _add_to_record(inventory, terms.drills))
-    site, refuses = request.getfixturevalue("site"), config.getoption("refuse_blockers")
-    latest: list[tuple[FaultPlan, list[str]]] = []
-
-    def blockers(plan: FaultPlan) -> list[str]:
-        """Read the site once for a plan's notice and its guard."""
-        if all(known is not plan for known, _ in latest):
-            latest.append((plan, open_blockers(site, terms.drills, plan, may_verify=refuses)))
-        return next(texts for known, texts in latest if known is plan)
-
-    return replace(
-        terms,
-        blockers=blockers,
-        refuse_blockers=refuses,
-        has_record=partial(_has_record, inventory, terms.drills),
-        known_failures=partial(_known_failures, inventory, terms.drills),
-        confirm=partial(_confirm, config)
-        if config.getoption("confirm_blockers") and not terms.unattended
-        else None,
-    )
-
-
-def _has_record(inventory: Inventory, drills: Path) -> bool:
-    with using_directories(SiteDirectories(drills.parent.parent)):
-        status = read_site_status(inventory, drills)
-    return bool(status.last or status.errors) or has_record(status.book, drills)
+    return replace(terms, known_failures=partial(_known_failures, inventory, terms.drills))
 
 
 def _known_failures(inventory: Inventory, drills: Path) -> tuple[Finding, ...]:
@@ -95,40 +70,47 @@ def open_blockers(
     plan: FaultPlan,
     today: date | None = None,
     *,
-    may_verify: bool = False,
+    reported: Iterable[Finding] = (),
 ) -> list[str]:
     """Read the items of the open findings again, and describe those that block a fault ``today``.
 
-    With ``may_verify``, ``verify`` runs first if one of its findings would block the fault.
+    ``verify`` runs first if one of its findings would block the fault. Those that the caller has
+    just ``reported`` are left out.
     """
+    keys = {finding.key for finding in reported}
 
-    def blockers() -> list[DrillBlocker]:
-        status = replace(read_site_status(site.inventory, drills), today=today)
+    def find_blockers() -> list[DrillBlocker]:
+        status = read_site_status(site.inventory, drills)
+        others = tuple(finding for finding in status.findings if finding.key not in keys)
+        status = replace(status, findings=others, today=today)
         return drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
 
     with using_directories(SiteDirectories(drills.parent.parent)):
         SiteStateStore(site.inventory, drills).reread(site)
-        found = blockers()
-        if may_verify and site.state_readers and any(blocker.needs_verify for blocker in found):
-            verify_again(drills)
-            found = blockers()
-    return [*map(str, found)]
+        blockers = find_blockers()
+        if site.state_readers and any(blocker.needs_verify for blocker in blockers):
+            run_verify(drills)  # if it fails, the findings stay as they are
+            blockers = find_blockers()
+    return [*map(str, blockers)]
 
 
-def verify_again(drills: Path) -> None:
-    """Run ``verify`` without output. If it fails, the findings stay as they are."""
+def run_verify(drills: Path, *options: str) -> str:
+    """Run ``verify`` on the site without showing its output, and return its error message."""
     if (inventory := inventory_file()) is None:
-        return
-    options = ("--unattended", f"--inventory={inventory}", f"--drills={drills}")
-    with suppress(OSError, subprocess.TimeoutExpired):
-        subprocess.run(
-            module_command("blackstart", "verify", *options),
+        return "the site has no inventory file"
+    site = (f"--inventory={inventory}", f"--drills={drills}")
+    try:
+        return subprocess.run(
+            module_command("blackstart", "verify", "--unattended", *site, *options),
             env=child_environment(),
             stdin=subprocess.DEVNULL,
             capture_output=True,
+            errors="replace",
             timeout=VERIFY_TIMEOUT_S,
             check=False,
-        )
+        ).stderr.strip()
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return str(error)
 
 
 def _add_to_record(inventory: Inventory, drills: Path) -> None:
@@ -138,7 +120,8 @@ def _add_to_record(inventory: Inventory, drills: Path) -> None:
             SiteStateStore(inventory, drills).add_drills()
 
 
-def _confirm(config: pytest.Config, question: str) -> bool:
+def confirm(config: pytest.Config, question: str) -> bool:
+    """Ask a question on the terminal, without the live progress line."""
     with config.stash[DISPLAY].without_status():
         return ask_on_terminal(question)
 

@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -26,7 +25,7 @@ from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.guards.rest import hosts_shut_down
 from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.options import DrillOptions
+from blackstart.drills.safety.options import DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, UsageError
@@ -206,12 +205,12 @@ def _run_guards(
 ) -> Iterator[tuple[str, str | None]]:
     """Yield the name and the refusal of each of these guards that would refuse the drill."""
     due = item.config.getoption("outlook_at")
-    if item.config.getoption("refuse_blockers"):
-        day = datetime.fromtimestamp(due, UTC).date()
-        blockers = partial(open_blockers, site, terms.drills, today=day, may_verify=True)
-        terms = replace(terms, blockers=blockers, refuse_blockers=True)
+    blockers = []
+    is_gated = item.config.getoption("refuse_blockers") or not kind_of(plan.fault).beside
+    if "blockers" in names and is_gated:
+        blockers = open_blockers(site, terms.drills, plan, datetime.fromtimestamp(due, UTC).date())
     facts = SiteFacts(taken_at=site.clock.wall())
-    now = SafetyGuardContext(site, terms, plan, facts, is_outlook=True)
+    now = SafetyGuardContext(site, terms, plan, facts, is_outlook=True, gate=GateResult(blockers))
     contexts = dict.fromkeys(DATED_GUARDS, replace(now, site=replace(site, clock=_FixedClock(due))))
     contexts |= dict.fromkeys(INVENTORY_GUARDS, replace(now, plan=_fit_plan(plan, site.inventory)))
     for guard in (guard for guard in GUARDS if guard.name in names):

@@ -14,6 +14,7 @@ from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.follow_ups import nest_in_cut
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
 from blackstart.drills.engine.last_reads import (
+    RECENT_S,
     CachedFactsSource,
     CachedServicesSource,
     PreviousDrillFactsCache,
@@ -33,13 +34,19 @@ from blackstart.drills.faults.base import Fault, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
+from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guest_logins import plan_with_login
 from blackstart.drills.safety.init_system import require_systemd
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
-from blackstart.drills.safety.options import DrillOptions, ProgressMessage, ProgressMessageKind
+from blackstart.drills.safety.options import (
+    DrillOptions,
+    GateResult,
+    ProgressMessage,
+    ProgressMessageKind,
+)
 from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
@@ -57,6 +64,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.site.without_ssh import nodes_without_login
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.collect.maas_names import with_maas_names
+from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import SLOWNESS, paced
 from blackstart.runtime.invocation import inventory_file
@@ -93,6 +101,7 @@ def with_test_leases(site: SiteDrivers, log: DrillLogWriter, facts: SiteFacts) -
 
 
 STEADY_TIMEOUT_S = paced(60.0)
+CONFIRMED = "confirmed on the terminal"
 ENDINGS = {
     FaultReversibility.REVERSIBLE: "the drill reverts it",
     FaultReversibility.SELF_HEALING: "by itself",
@@ -183,6 +192,7 @@ class DrillPreflight(DrillComponent):
     previous: PreviousDrillFactsCache = field(default_factory=PreviousDrillFactsCache)
     check_baselines: Callable[[Mapping[str, HostStatesAroundFault]], None] = lambda _: None
     measurements: list[Measurement] = field(default_factory=list)
+    _baselines_at: float | None = None
 
     def plan(self) -> None:
         """Plan the faults and run the guards, for ``--plan``. Raises ``Refusal``."""
@@ -247,7 +257,7 @@ class DrillPreflight(DrillComponent):
                 self._plan_faults(replace(site, facts=facts))
                 for plan in drill.plans:
                     self._show_plan(plan, facts)
-                self._warn_of_blockers()
+                gate = self._run_gate()
                 drill.before = with_undeclared_guests_before(
                     site.inventory, self._retry_if_silent(facts()), drill.plans
                 )
@@ -256,7 +266,7 @@ class DrillPreflight(DrillComponent):
             self.measurements = create_measurements(drill)
             for measurement in self.measurements:
                 measurement.on_planned()
-            first = SafetyGuardContext(site, drill.options, drill.plan, drill.before)
+            first = SafetyGuardContext(site, drill.options, drill.plan, drill.before, gate=gate)
             requests = [first, *(first.for_follow_up(plan) for plan in drill.plans[1:])]
             refusals = [refusal for request in requests for refusal in self._run_guards(request)]
             if refusals:
@@ -291,8 +301,9 @@ class DrillPreflight(DrillComponent):
         drill.probes.start_if_only_pings()
         for measurement in self.measurements:
             measurement.before_baselines()
-        drill.hosts.read_baselines(self.previous, [plan.undo_host for plan in drill.plans])
-        baselines = drill.hosts.baselines
+        if self.site.inventory.canaries:  # they have started since the gate's read
+            self._baselines_at = None
+        baselines = self._read_baselines()
         drill.before = with_undeclared_containers(self.site.inventory, drill.before, baselines)
         if drill.before.undeclared_containers:
             self.log.save_facts("facts-before.json", drill.before)
@@ -312,24 +323,38 @@ class DrillPreflight(DrillComponent):
             drill.lease.confirm()
             drill.clock.raise_if_aborted()
 
-    def _warn_of_blockers(self) -> None:
-        """Show the open blockers, and ask before the guards run, so that their facts are fresh."""
-        options = self.drill.options
-        blockers = dict.fromkeys(
-            text for plan in self.drill.plans for text in options.blockers(plan)
-        )
-        for text in blockers:
-            self.log.notice(f"known NO-GO: {text}")
-        will_run = not options.plan_only and options.armed == self.site.inventory.site
-        is_decided = options.refuse_blockers or "blockers" in options.waive
-        if blockers and will_run and not is_decided and options.confirm is not None:
-            plan = self.drill.plan
+    def _read_baselines(self) -> Mapping[str, HostState]:
+        """Return the hosts' states before the fault, which the gate and the comparison share."""
+        drill, clock = self.drill, self.site.clock
+        if self._baselines_at is None or clock.monotonic() - self._baselines_at > RECENT_S:
+            drill.hosts.read_baselines(self.previous, [plan.undo_host for plan in drill.plans])
+            self._baselines_at = clock.monotonic()
+        return drill.hosts.baselines
+
+    def _run_gate(self) -> GateResult:
+        """Find the blockers, and ask before the other guards run, so that their facts are fresh."""
+        drill, options = self.drill, self.drill.options
+        is_armed = options.armed == self.site.inventory.site
+        if options.gate is None or not (is_armed or options.plan_only):
+            return GateResult()
+        self.log.waiting("checking what the fault takes down")
+        result = options.gate(drill.plans, self._read_baselines)
+        guard = NoKnownBlockerGuard().name
+        is_waived = guard in options.waive
+        if options.plan_only or not (is_waived or options.confirm):
+            return result  # the guard shows the blockers
+        for blocker in result.blockers:
+            self.log.notice(f"NO-GO: {blocker}")
+        if result.blockers and not is_waived and options.confirm is not None:
             risk = "The problems above may prevent a full recovery"
-            if kind_of(plan.fault).reboots:
-                risk = f"{plan.target} may not come back"
+            if kind_of(drill.plan.fault).reboots:
+                risk = f"{drill.plan.target} may not come back"
             self._discard_offers()  # the answer may take long
             if not options.confirm(f"{risk}. Run the drill anyway?"):
-                raise Refusal(["blockers: the drill was not confirmed, so no fault was injected"])
+                raise Refusal([f"{guard}: the drill was not confirmed, so no fault was injected"])
+            drill.options = replace(options, waive={**options.waive, guard: CONFIRMED})
+            self.previous, self._baselines_at = PreviousDrillFactsCache(), None
+        return result
 
     def _retry_if_silent(self, facts: SiteFacts) -> SiteFacts:
         """Return the facts, or read them again if something did not respond: it may be busy."""

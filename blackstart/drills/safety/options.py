@@ -14,6 +14,7 @@ from blackstart.drills.faults.base import FaultPlan
 from blackstart.model.faults.parameters import Value
 from blackstart.model.results.finding import Finding
 from blackstart.model.values.observed import Record
+from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.forecast.model import PastDrill
 
 AUTO: Final = "auto"
@@ -120,6 +121,19 @@ class RebootHandOver(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class GateResult:
+    """The blockers of a drill with their fixes, what could not be checked, and what passed."""
+
+    blockers: Sequence[str] = ()
+    gaps: Sequence[str] = ()
+    passed_checks: int = 0
+
+
+type BaselineReader = Callable[[], Mapping[str, HostState]]
+type Gate = Callable[[Sequence[FaultPlan], BaselineReader], GateResult]
+
+
+@dataclass(frozen=True, slots=True)
 class DrillOptions:
     """The options and paths of one drill run.
 
@@ -137,9 +151,8 @@ class DrillOptions:
     - ``schedule``: the name of the schedule that started the drill, if any.
     - ``named``: the scenario was selected by its name, not as one of many.
     - ``known_failures``: returns the open critical findings, which may explain a loss.
-    - ``blockers``: returns the open blockers of what a plan affects; ``refuse_blockers`` makes them
-      refuse the drill, and ``confirm`` asks the user a question about them.
-    - ``has_record``: returns whether any stored run could have found a blocker.
+    - ``gate``: checks what the plans take down; twins, simulations and replays have none.
+    - ``confirm``: asks the user whether to run the drill despite the gate's blockers.
     - ``settings``: the fault parameters from ``--set``.
     - ``duration``: the seconds from the scenario's marker, or ``auto``.
     - ``want_consent``: receives a host, a fault, and values that its consent does not allow yet.
@@ -164,8 +177,7 @@ class DrillOptions:
     test: str = ""
     environment: Mapping[str, str] = field(default_factory=dict)
     named: bool = True
-    blockers: Callable[[FaultPlan], Sequence[str]] = lambda _: ()
-    refuse_blockers: bool = False
+    gate: Gate | None = None
     known_failures: Callable[[], Sequence[Finding]] = tuple
     confirm: Callable[[str], bool] | None = None
     settings: Mapping[str, Value] = field(default_factory=dict)
@@ -177,7 +189,6 @@ class DrillOptions:
     past_drills: Callable[[str], Sequence[PastDrill]] = lambda _: ()
     test_id: str = ""
     has_user_code: bool = False
-    has_record: Callable[[], bool] = lambda: True
     unsupported_command: Callable[[], Exception | None] = lambda: None
     run_id: str = ""
     allow_self: bool = False

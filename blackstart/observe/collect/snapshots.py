@@ -82,9 +82,11 @@ def take_snapshots(
         )
 
 
-def require_snapshots(site: SiteDrivers, only: Collection[str] = ALL) -> Mapping[str, Any]:
+def require_snapshots(
+    site: SiteDrivers, only: Collection[str] = ALL, *, for_checks: bool = False
+) -> Mapping[str, Any]:
     """Take the requested snapshots of a site. Raises ``Unproven`` if a whole one fails."""
-    found = take_snapshots(site, only)
+    found = take_snapshots(site, only, for_checks=for_checks)
     for answer in found.values():
         if isinstance(answer, DriverError):
             raise Unproven(f"the site could not be inspected: {answer}")

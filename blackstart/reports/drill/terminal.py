@@ -573,7 +573,7 @@ class BriefProgressPrinter(DrillObserver):
         note = ProgressMessage.of(text)
         if note.kind is ProgressMessageKind.BLAST_RADIUS:
             self._write_timed(_describe_impact(note))
-        elif note.kind in _ALWAYS_SHOWN:
+        elif note.kind in _ALWAYS_SHOWN or note.data.get("is_unproven"):
             if (
                 note.kind is ProgressMessageKind.WAITING
             ):  # without the time left, which would go stale
@@ -618,6 +618,7 @@ class FaultPlanPrinter(DrillObserver):
     finish: Callable[[], None] = lambda: None
     reported: set[str] = field(default_factory=set)
     is_verbose: bool = False
+    status: Callable[[str], None] = lambda _: None
     _unlisted_guards: set[str] = field(default_factory=set)
 
     def phase_begin(self, phase: str, detail: str) -> None:
@@ -630,6 +631,8 @@ class FaultPlanPrinter(DrillObserver):
         note = ProgressMessage.of(text)
         if note.kind is ProgressMessageKind.GUARD_PASSED:
             self._write_guard(note)
+        elif note.kind is ProgressMessageKind.WAITING:
+            self.status(text)
         elif note.kind is ProgressMessageKind.BLAST_RADIUS:
             self.write(format_line("impact", _describe_impact(note)))
         elif note.kind in (ProgressMessageKind.STRENGTH, ProgressMessageKind.UNTESTED):

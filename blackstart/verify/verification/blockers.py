@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
+from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.finding import OPEN_FAULT, SERVICE_ANSWERS, Finding
 from blackstart.model.values.ages import format_age
 from blackstart.reports.findings.tracked_finding import VERIFY, TrackedFinding
@@ -18,11 +19,12 @@ from blackstart.verify.verification.status import SiteStatus
 
 @dataclass(frozen=True, slots=True)
 class DrillBlocker:
-    """A reason to refuse a drill that runs with ``--refuse-blockers``.
+    """An open finding that refuses a drill.
 
     Attributes:
         key: Identifies it for as long as it lasts, whereas ``text`` has its age.
         remedy: What the owner can do, with the commands.
+        fix: The repair that the finding suggests.
         needs_verify: Whether a plain ``verify`` would read its subject again.
     """
 
@@ -30,9 +32,10 @@ class DrillBlocker:
     text: str
     remedy: str = ""
     needs_verify: bool = False
+    fix: str = ""
 
     def __str__(self) -> str:
-        return f"{self.text}; {self.remedy}" if self.remedy else self.text
+        return append_fix(f"{self.text}; {self.remedy}" if self.remedy else self.text, self.fix)
 
 
 def drill_blockers(
@@ -56,10 +59,13 @@ def drill_blockers(
     ]
     of_drills = [finding for finding, _ in tracked if finding.source != VERIFY]
     untracked = [own for own in blocking.values() if all(own is not pair[1] for pair in tracked)]
+    described = [
+        *((_of_drill(status, item, of_drills), own) for item, own in tracked if item in of_drills),
+        *((_of_verify(status, own, item), own) for item, own in tracked if item.source == VERIFY),
+        *((_of_verify(status, own, None), own) for own in untracked),
+    ]
     return [
-        *(_of_drill(status, finding, of_drills) for finding in of_drills),
-        *(_of_verify(status, own, finding) for finding, own in tracked if finding.source == VERIFY),
-        *(_of_verify(status, own, None) for own in untracked),
+        *(replace(blocker, fix=result.fix) for blocker, result in described),
         *(DrillBlocker(error, error) for error in status.errors),
     ]
 

@@ -14,6 +14,7 @@ from blackstart.drills.safety import halt
 from blackstart.drills.safety.guard import SafetyGuardContext
 from blackstart.drills.safety.guards.rest import record_outages
 from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.options import GateResult
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
@@ -137,9 +138,7 @@ def after_unattended_outage(drills: Path, record: str | None = None) -> SafetyGu
 
 
 def with_blocker(drills: Path) -> SafetyGuardContext:
-    request = request_for(drills)
-    terms = replace(request.terms, blockers=lambda _: ["nginx is off"], refuse_blockers=True)
-    return replace(request, terms=terms)
+    return replace(request_for(drills), gate=GateResult(["nginx is off"]))
 
 
 def clustered(reported: Cluster) -> Asked:

@@ -9,8 +9,11 @@ import pytest
 
 from blackstart import load_cpu
 from blackstart.drills.engine import Drill
+from blackstart.drills.engine.host_states import DrillHostStates
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.invariants import guests_boot
+from blackstart.drills.safety.journal import read
+from blackstart.drills.safety.options import GateResult
 from blackstart.errors import Refusal
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin import known_state
@@ -25,23 +28,28 @@ from tests.support.sites.inventories import small_site
 from tests.support.verify.scripted_host import finding
 
 
+def blocked(*_):
+    return GateResult(["nginx"])
+
+
 @pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("options", "target", "code", "is_shown"),
     [
-        ("--plan", "box", 0, True),
-        ("", "box", 0, True),
-        ("--refuse-blockers", "box", 3, True),
-        ("--refuse-blockers --waive=blockers=known", "box", 0, True),
-        ("--refuse-blockers", "a2", 0, False),
+        ("", "box", 3, True),
+        ("--plan", "box", 3, True),
+        ("--confirm-blockers --refuse-blockers", "box", 3, True),
+        ("--waive=blockers=known", "box", 0, True),
+        ("", "a2", 0, False),
     ],
 )
-def test_drill_shows_the_blockers_of_its_target(pytester, options, target, code, is_shown):
+def test_open_finding_of_the_target_refuses_the_drill(pytester, options, target, code, is_shown):
     blocker = finding("starts", Verdict.FAIL, "nginx is disabled", target=target)
+    blocker = blocker.model_copy(update={"fix": "systemctl enable nginx"})
     verified = run_of_verify([blocker], datetime.now(UTC))
     save_findings(small_site(), pytester.path / "reports/drills", verified)
     done = run(pytester, "--arm=lab", "-ktest_reboot[a1]", *options.split())
-    assert (done.ret, "known NO-GO" in done.stdout.str()) == (code, is_shown)
+    assert (done.ret, "systemctl enable nginx" in done.stdout.str()) == (code, is_shown)
 
 
 @pytest.mark.extended
@@ -55,10 +63,36 @@ def test_run_stops_after_a_drill_that_left_a_guest_down(pytester):
 
 def test_declined_drill_is_refused(tmp_path):
     harness = Harness(tmp_path, SimulatedSiteState(small_site()))
-    terms = replace(harness.drill().options, blockers=lambda _: ["nginx"], confirm=lambda _: False)
+    terms = replace(harness.drill().options, gate=blocked, confirm=lambda _: False)
     drill = Drill(harness.site, terms, harness.watcher)
     with pytest.raises(Refusal, match="not confirmed"), drill.fault(reboot("a1")):
         drill.recovers(guests_boot("a1"))
+
+
+def test_confirmed_drill_records_the_answer_as_a_waiver(tmp_path):
+    harness = Harness(tmp_path, SimulatedSiteState(small_site()))
+    terms = replace(harness.drill().options, gate=blocked, confirm=lambda _: True)
+    drill = Drill(harness.site, terms, harness.watcher)
+    with drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+    results = (entry.data for entry in read(terms.directory / "journal.jsonl").of("guard.answer"))
+    assert [result["guard"] for result in results if result["waived"]] == ["blockers"]
+
+
+@pytest.mark.parametrize(("answer", "reads"), [(None, 1), (True, 2)])
+def test_baseline_is_read_again_only_after_a_question(tmp_path, monkeypatch, answer, reads):
+    def gate(_, read_baselines):
+        read_baselines()
+        return GateResult(["nginx"] * bool(answer))
+
+    calls = []
+    monkeypatch.setattr(DrillHostStates, "read_baselines", lambda *_: calls.append(None))
+    harness = Harness(tmp_path, SimulatedSiteState(small_site()))
+    terms = replace(harness.drill().options, gate=gate, confirm=lambda _: answer)
+    drill = Drill(harness.site, terms, harness.watcher)
+    with drill.fault(reboot("a1")):
+        drill.recovers(guests_boot("a1"))
+    assert len(calls) == reads
 
 
 @pytest.mark.parametrize(
@@ -72,7 +106,7 @@ def test_declined_drill_is_refused(tmp_path):
 def test_question_says_that_a_host_may_not_come_back_only_if_it_reboots(tmp_path, fault, risk):
     questions = []
     harness = Harness(tmp_path, SimulatedSiteState(shared_site()))
-    terms = replace(harness.drill().options, blockers=lambda _: ["nginx"], confirm=questions.append)
+    terms = replace(harness.drill().options, gate=blocked, confirm=questions.append)
     drill = Drill(harness.site, terms, harness.watcher)
     with pytest.raises(Refusal, match="not confirmed"), drill.fault(fault):
         drill.recovers(guests_boot("a1"))

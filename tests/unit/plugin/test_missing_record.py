@@ -13,7 +13,7 @@ from blackstart.reports.findings.update import save_findings
 from tests.support.drills.plugin_runner import inventory_text, run
 from tests.support.sites.inventories import small_site
 
-DRILL = ("--arm=lab", "-ktest_reboot[a1]", "--refuse-blockers")
+DRILL = ("--arm=lab", "-ktest_reboot[a1]")
 
 
 @pytest.mark.extended(keep=1)
@@ -21,20 +21,17 @@ DRILL = ("--arm=lab", "-ktest_reboot[a1]", "--refuse-blockers")
     ("options", "has_record"), [(["--plan"], False), (["--unattended"], False), ([], True)]
 )
 def test_plans_and_refused_drills_are_not_a_record(pytester, options, has_record):
-    first_output = run(pytester, *DRILL, *options).stdout.str()
-    plan = run(pytester, *DRILL, "--plan", "-v")
+    run(pytester, *DRILL, *options)
     Path("lab.yaml").write_text(inventory_text())
     listing = CliRunner().invoke(findings, ["list", "--inventory=lab.yaml", "--json=list.json"])
 
-    assert has_record or "no record" in first_output
-    assert (plan.ret, listing.exit_code) == (0, 0 if has_record else 3)
-    assert ("blockers: passed" if has_record else "blockers: no record") in plan.stdout.str()
+    assert listing.exit_code == (0 if has_record else 3)
     assert ("0 open" if has_record else "no record") in listing.output
     assert json.loads(Path("list.json").read_text())["has_record"] is has_record
 
 
-@pytest.mark.extended
 def test_verify_without_findings_is_a_record(pytester):
     verified = run_of_verify([], datetime.now(UTC))
     save_findings(small_site(), pytester.path / "reports/drills", verified)
-    assert "blockers: passed" in run(pytester, *DRILL, "--plan", "-v").stdout.str()
+    Path("lab.yaml").write_text(inventory_text())
+    assert CliRunner().invoke(findings, ["list", "--inventory=lab.yaml"]).exit_code == 0

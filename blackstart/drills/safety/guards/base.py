@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.options import DrillOptions
+from blackstart.drills.safety.options import DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.outages.impact import OperationImpact, impact
@@ -33,10 +33,12 @@ class SafetyGuardContext:
     """Whether the drill is a later one, so that the site's present state must not refuse it."""
     host_reads: dict[tuple[str, str], Any] = field(default_factory=dict, compare=False)
     """The results of ``read_hosts``, by guard and host."""
+    gate: GateResult = field(default_factory=GateResult)
+    """The result of the drill's gate, which covers its follow-up faults too."""
 
     def for_follow_up(self, plan: FaultPlan) -> SafetyGuardContext:
         """Return the input for a follow-up fault, which reuses the reads for the first fault."""
-        return replace(self, plan=plan, is_follow_up=True)
+        return replace(self, plan=plan, is_follow_up=True, gate=GateResult())
 
     def read_hosts[T](
         self, guard: str, read: Callable[[Iterable[str]], Mapping[str, T]], hosts: Sequence[str]

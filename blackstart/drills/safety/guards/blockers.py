@@ -1,10 +1,13 @@
-"""The guard against drilling a host that is already known not to come back."""
-
-from __future__ import annotations
+"""The guard against a drill whose harm the gate has predicted."""
 
 from dataclasses import dataclass
 
-from blackstart.drills.safety.guards.base import SafetyGuardApproval, SafetyGuardContext
+from blackstart.drills.safety.guards.base import (
+    GuardResult,
+    SafetyGuardApproval,
+    SafetyGuardContext,
+)
+from blackstart.model.values.text import count, join_first
 from blackstart.runtime.invocation import blackstart_command
 
 MAX_NAMED = 3
@@ -12,24 +15,21 @@ MAX_NAMED = 3
 
 @dataclass(slots=True)
 class NoKnownBlockerGuard:
-    """With ``--refuse-blockers``, refuses a drill whose target has an open critical finding."""
+    """Refuses a drill for a failed critical check, or an open critical finding."""
 
     name: str = "blockers"
 
-    def refuse(self, request: SafetyGuardContext) -> str | SafetyGuardApproval | None:
-        """Return the first blockers with their remedies, if they refuse the drill."""
-        blockers = request.terms.blockers(request.plan)
-        if not blockers:
-            if request.terms.has_record():
-                return None
-            return SafetyGuardApproval(
-                f"no record in {request.terms.drills.parent} yet; to look for known problems "
-                f"first, run: {blackstart_command('verify')}",
-                is_unproven=True,
-            )
-        if not request.terms.refuse_blockers:
-            return SafetyGuardApproval("open blockers are only a warning without --refuse-blockers")
-        named = [*blockers[:MAX_NAMED]]
-        if others := len(blockers) - len(named):
-            named.append(f"{others} more; see: {blackstart_command('findings list')}")
-        return f"{'; also '.join(named)}; or add --waive {self.name}=REASON"
+    def refuse(self, request: SafetyGuardContext) -> GuardResult:
+        """Return the first blockers, each on a line that ends with its fix, or else the gaps."""
+        gate = request.gate
+        if gate.blockers:
+            lines = [*gate.blockers[:MAX_NAMED]]
+            if others := len(gate.blockers) - len(lines):
+                lines.append(f"and {others} more; see: {blackstart_command('verify')}")
+            return "\n".join([*lines, f"to accept the risk, add --waive {self.name}=REASON"])
+        if gate.gaps:
+            text = f"not checked before the fault: {join_first(gate.gaps, MAX_NAMED)}"
+            return SafetyGuardApproval(text, is_unproven=True)
+        if gate.passed_checks:
+            return SafetyGuardApproval(f"{count(gate.passed_checks, 'critical check')} passed")
+        return None

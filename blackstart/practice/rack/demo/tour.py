@@ -131,7 +131,7 @@ def _drill_defect(inventory: str, defect: LatentMisconfiguration) -> int:
     _plant(defect)
     drills = Path(DEFAULTS["drills"])
     earlier = set(drills.glob("*/summary.json"))
-    _drill(inventory, [defect.drill])
+    _drill(inventory, [defect.drill], "--waive=blockers=the demo shows the effect of this defect")
     summaries = (stored_summary(file.parent) for file in {*drills.glob("*/summary.json")} - earlier)
     if not any(defect.is_detected_by(summary.invariants) for summary in summaries):
         raise RackMachineError(

@@ -22,6 +22,7 @@ from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.guards.switches import is_switch_proven
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.options import GateResult
 from blackstart.drivers.base import CommandResult
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.reasons import EngineVerdictReason
@@ -120,7 +121,6 @@ def window(left_s):
 
 
 BY_NAME = {"plan.parameters": {ONLY_BY_NAME: "it is slow"}, "terms.scenario": "test_a[b]"}
-BLOCKED = {"": lambda it: changed(it, "terms.blockers", lambda _: ["first", "second"])}
 SWITCHED = {"plan.parameters": {SWITCHES: {"a1": "plug", "a2": "plug"}}}
 UPS_DRILL = {"plan.fault": "ups-shutdown"}
 
@@ -146,13 +146,10 @@ def cold_start(a1, a2, **more):
         ("consent", BY_NAME | {"terms.named": False}, Ending("it is slow...: -k test_a")),
         ("window", window(300), passes("open for another 5m00s")),
         ("window", window(299), refuses("closes in 4m59s")),
-        ("blockers", {"terms.refuse_blockers": True}, passes()),
-        ("blockers", BLOCKED, passes("only a warning")),
-        (
-            "blockers",
-            BLOCKED | {"terms.refuse_blockers": True},
-            refuses("first; also second; or add --waive"),
-        ),
+        ("blockers", {"gate": GateResult(passed_checks=2)}, passes("2 critical checks passed")),
+        ("blockers", {"gate": GateResult(gaps=["no root"])}, passes("not checked...no root")),
+        ("blockers", {"gate": GateResult(["a", "b", "c"])}, refuses("--waive blockers=")),
+        ("blockers", {"gate": GateResult([*"abcd"], ["gap"])}, refuses("and 1 more")),
         ("etc-pve-backup", backup(2 * DAY_S), passes()),
         ("etc-pve-backup", backup(3 * DAY_S), refuses("3.0 days old (limit: 2.0)")),
         ("etc-pve-backup", backup(-CLOCKS_APART_S), passes("is 0.0s old")),

@@ -11,7 +11,7 @@ import sys
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import cache, partial
+from functools import cache
 from importlib import import_module
 from types import SimpleNamespace
 
@@ -22,6 +22,7 @@ from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.options import GateResult
 from blackstart.loader.inventory import load, parse
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results import host_comparison
@@ -101,9 +102,8 @@ class DrilledHome(Home):
     def refusal(self):
         """Return why a scheduled reboot would be refused now, or ``None``."""
         site = self.site(load(self.file))
-        blockers = partial(known_state.open_blockers, site, self.path / DRILLS, may_verify=True)
-        terms = SimpleNamespace(blockers=blockers, refuse_blockers=True, has_record=lambda: True)
-        return NoKnownBlockerGuard().refuse(SimpleNamespace(terms=terms, plan=_plan("reboot")))
+        blockers = known_state.open_blockers(site, self.path / DRILLS, _plan("reboot"))
+        return NoKnownBlockerGuard().refuse(SimpleNamespace(gate=GateResult(blockers)))
 
     def drill(self, scenario="test_node_reboot[nas]", fault="reboot", ending="recorded"):
         """Run a drill, and return the lost units.
@@ -198,7 +198,7 @@ def drilled_home(path):
         with scripted_home(path, DrilledHome) as home:
             patch.setattr("blackstart.loader.inventory.parse", cache(parse))
             patch.setattr("os.fsync", lambda _: None)
-            patch.setattr(known_state, "verify_again", lambda _: home.run_verify())
+            patch.setattr(known_state, "run_verify", lambda _: home.run_verify())
             patch.setattr("blackstart.observe.probes.runner.ProbeRunner.ask_once", home.ask_once)
             Calendar.advance(hours=1)
             yield home
