@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.safety.guards.condition import NoReplayDriftGuard
+from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.options import BaselineReader, DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, Unproven
@@ -48,9 +48,12 @@ _PLAN_CACHE = pytest.StashKey[dict[str | None, CheckedHosts]]()
 
 
 def with_gate(config: pytest.Config, site: SiteDrivers, options: DrillOptions) -> DrillOptions:
-    """Return a real drill's options with its gate, unless it replays an incident on the rack."""
+    """Return a real drill's options with its gate.
+
+    On the rack, a waiver skips the checks, which take minutes on emulated machines.
+    """
     is_rack = site.inventory.rack is not None
-    if is_rack and NoReplayDriftGuard.name in options.waive:
+    if is_rack and NoKnownBlockerGuard().name in options.waive:
         return options
     never_asks = config.getoption("refuse_blockers")
     gate = DrillGate(

@@ -248,7 +248,7 @@ class RackReplayEnvironment:
             str(inventory),
         ]
         words += ["--arm", self.inventory.site, "--drills", str(directory), "--no-report", "-v"]
-        for guard, reason in {**drill.waive, "drift": REPLAYED}.items():
+        for guard, reason in {**drill.waive, "blockers": REPLAYED, "drift": REPLAYED}.items():
             words += ["--waive", f"{guard}={reason}"]
         done = self._run_module("pytest", *words, timeout_s=DRILL_S)
         made = [*directory.glob("*/summary.json")]

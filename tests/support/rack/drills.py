@@ -89,6 +89,7 @@ class Told:
 
 VERBOSE = ("-v", "--no-report")
 """The options that print every phase, and leave the checkout's report as it is."""
+NO_GATE = "--waive=blockers=the test is about what follows the fault"
 
 
 @dataclass
@@ -108,6 +109,7 @@ class DrillRoom:
     def under_way(self, *chosen: str) -> Iterator[subprocess.Popen[bytes]]:
         """The chosen drill in a process group of its own; killed at the end."""
         words = [*chosen, "--inventory", str(self.inventory), "--arm", load(self.inventory).site]
+        words.append(NO_GATE)
         with (self.directory / "terminal").open("wb") as terminal:
             harness = subprocess.Popen(
                 [sys.executable, "-m", "pytest", *words, "--drills", str(self.drills), *VERBOSE],
@@ -130,7 +132,7 @@ class DrillRoom:
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site
         words = ["-k", f"{scenario}[{node}]", "--inventory", str(self.inventory), "--arm", site]
-        words += ["--alluredir", str(results), "--drills", str(self.drills), *VERBOSE]
+        words += ["--alluredir", str(results), "--drills", str(self.drills), NO_GATE, *VERBOSE]
         done = subprocess.run(
             [sys.executable, "-m", "pytest", str(Path("scenarios") / file), *words],
             cwd=ROOT,

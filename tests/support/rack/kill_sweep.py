@@ -29,6 +29,7 @@ from blackstart.practice.rack import record
 from blackstart.practice.replay.records import digest
 from tests.support.paths import ROOT
 from tests.support.rack import kill_at
+from tests.support.rack.drills import NO_GATE
 from tests.support.rack.command import rack
 from tests.support.rack.drills import INVENTORY
 
@@ -136,7 +137,7 @@ class Room:
         drill = ["pytest", f"scenarios/{test}"] if ".py" in test else ["blackstart", *test.split()]
         site = ["--inventory", str(self.inventory_file), "--arm", self.inventory.site]
         words = [sys.executable, "-m", *drill, *site]
-        options = ["--drills", str(self.drills(point))]
+        options = ["--drills", str(self.drills(point)), NO_GATE]
         environment = dict(os.environ)
         if step is not None:
             options += ["-p", "tests.support.rack.kill_at"]

@@ -16,6 +16,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.practice.replay import rack_control
 from blackstart.practice.replay.model import IncidentDrill, ScriptStep
 from blackstart.practice.replay.rack_control import (
+    REPLAYED,
     RackReplayEnvironment,
     parse_drill_summary,
     parse_verify_result,
@@ -163,9 +164,9 @@ def test_a_drill_is_called_with_its_waivers_and_its_own_budgets(
     found = rack.drill(wanted, {}, tmp_path / "drills")
     words = rack.checkout.joinpath("drilled").read_text().split("|")
     assert words[1].endswith("scenarios/test_node_reboot.py::test_node_reboot[pve1]")
-    assert words[-4:] == [
+    assert words[-6:] == [
         *("--waive", "busy=a backup runs"),
-        *("--waive", "drift=this drill demonstrates the effect of the deliberate misconfiguration"),
+        *("--waive", f"blockers={REPLAYED}", "--waive", f"drift={REPLAYED}"),
     ]
     assert words[words.index("--arm") + 1] == "rack"
     copy = Path(words[words.index("--inventory") + 1])
