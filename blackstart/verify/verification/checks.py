@@ -241,7 +241,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
     # An empty cache keeps --lf and --ff valid, and without effect.
     words += ["-o", f"cache_dir={Path(scratch, 'cache')}"]
     if own_checks(checks) is None:  # the user's settings are for other tests
-        words += ["-o", "addopts=", "-o", "python_files=test_*.py"]
+        words += ["-o", "addopts=", "-o", "python_files=test_*.py", f"--confcutdir={checks}"]
         words.append("--assert=plain")  # the shipped checks have no assert statement
     elif checks != CHECKS[0]:
         words.append(f"--rootdir={checks.absolute().parent}")

@@ -496,7 +496,7 @@ def test_checks_directory_in_the_package_is_a_link_to_the_one_in_the_repository(
 
 @pytest.mark.integration
 def test_installed_package_runs_its_checks_without_a_checkout(home: Home, tmp_path: Path) -> None:
-    """From an empty folder, with no checkout beside it."""
+    """From an empty folder, and without any conftest.py from above the installation."""
     installed = tmp_path / "site-packages" / "blackstart"
     compiled = shutil.ignore_patterns("__pycache__")
     shutil.copytree(ROOT / "blackstart", installed, ignore=compiled)
@@ -505,6 +505,8 @@ def test_installed_package_runs_its_checks_without_a_checkout(home: Home, tmp_pa
     home.path.joinpath("checks").rename(installed / "checks")
     home.path.joinpath("conftest.py").rename(installed / "checks" / "conftest.py")
     home.path.joinpath("lab.yaml").rename(tmp_path / "site.yaml")
+    for directory in (tmp_path, installed.parent):
+        (directory / "conftest.py").write_text("raise SystemExit('a foreign conftest.py ran')")
     empty = tmp_path / "empty"
     empty.mkdir()
     done = Home(empty, installed.parent).run_apart("verify", "--inventory", "../site.yaml")
