@@ -151,7 +151,10 @@ INDEX, PAGE = "index.html", "allure.html"
 HISTORY = "history.jsonl"
 MANIFEST = ".allure-files"
 """Lists the files that Allure has put into a report's folder; no others are removed."""
-HASHED_FILE = re.compile(r"[\w-]+-[0-9a-f]{20}\.js(\.LICENSE\.txt)?|data/[\w-]+/[0-9a-f]{32}\b.*")
+ALLURE_FILE = re.compile(
+    r"[\w-]+-[0-9a-f]{20}\.js(\.LICENSE\.txt)?|data/[\w-]+/[0-9a-f]{32}\b.*"
+    r"|widgets/(default/)?[\w-]+\.json"
+)
 """Matches Allure's scripts and data in a folder that was written without a manifest."""
 CHARTS = (
     {"type": "currentStatus", "title": "Latest results"},
@@ -335,7 +338,7 @@ def _replace_allure_files(made: Path, out: Path) -> None:
     if (out / MANIFEST).exists():
         old = existing.intersection((out / MANIFEST).read_text().splitlines())
     else:
-        old = {name for name in existing if name in new or HASHED_FILE.fullmatch(name)}
+        old = {name for name in existing if name in new or ALLURE_FILE.fullmatch(name)}
     needed = {str(path) for name in new for path in (name, *Path(name).parents)}
     if taken := (existing - old) & needed:
         raise ReportGenerationError(f"it would overwrite your {out / min(taken)}; move that file")

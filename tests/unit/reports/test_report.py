@@ -190,13 +190,14 @@ def write_files(folder: Path, names: list[str], text: str) -> None:
 def test_report_removes_only_its_own_files(tmp_path, allure_files, has_manifest) -> None:
     out, drill = tmp_path / "html", make(tmp_path / "drills", told.PASSED, 0)
     make(tmp_path / "drills", told.PASSED, 1)
-    allure_files += [f"app-{'a' * 20}.js", f"data/test-results/{'b' * 32}.json"]
+    allure_files += [f"app-{'a' * 20}.js", f"data/test-results/{'b' * 32}.json", "widgets/a.json"]
     render(tmp_path / "results")
     owners = ["notes.txt", "audit/pass.zip", "status.html", "drills/plan.html", "data/a/b.json"]
     write_files(out, owners, "mine")
     if not has_manifest:
         (out / MANIFEST).unlink()
-    stale = [allure_files.pop(), allure_files.pop(), "data/test-results"]
+    stale = [*allure_files[2:], "data/test-results", "widgets"]
+    del allure_files[2:]
     stale.append(f"drills/{drill.name}.html")
     assert all((out / name).exists() for name in stale)
     shutil.rmtree(drill)
