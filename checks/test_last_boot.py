@@ -34,7 +34,7 @@ def test_nothing_was_killed_for_memory(host: str, host_boot_facts: BootFactsByHo
     boot.expect(
         not lines,
         f"out-of-memory kills or failed scopes since the boot (log lines: {len(lines)}), most "
-        f"recently: {'; '.join(lines[-SHOWN:])}",
+        f"recently: “{'; '.join(lines[-SHOWN:])}”",
         fix="assign less memory to the guests than the host has; this finding clears at the next "
         "boot",
     )

@@ -7,7 +7,8 @@ stored one, or that is about to be cut, which could destroy a secret's form: use
 ``mask_and_shorten`` for that, and ``drop_partial_line`` after a read with a size limit.
 
 ``mask_output`` and ``redact_config_lines`` remove more, from logs and files that a finding quotes.
-They would damage other text, so the code that reads those applies them.
+They would damage other text, so the code that reads those applies them. A sentence that has a log
+line gets it from ``quote_log``, so that notifications can leave it out.
 """
 
 from __future__ import annotations
@@ -44,9 +45,11 @@ __all__ = [
     "mask_log_line",
     "mask_output",
     "mask_record",
+    "quote_log",
     "redact",
     "redact_config_lines",
     "register_secret",
+    "without_log_lines",
     "without_secrets",
 ]
 
@@ -297,6 +300,20 @@ def mask_log_line(line: str) -> str:
     rest = re.sub(_ANNOUNCED_VALUE, _mask_announced_value, line[mention.end() :])
     rest = re.sub(r"(?<![\w/.-])[A-Za-z0-9+]{10,}(?![\w/-])=*", _mask_if_random, rest)
     return line[: mention.end()] + rest
+
+
+def quote_log(line: str) -> str:
+    """Put a log line between the marks by which ``without_log_lines`` finds it in a later text."""
+    return line and "“{}”".format(re.sub("[“”]", '"', line).replace("\n", " "))
+
+
+def without_log_lines(text: str) -> str:
+    """Remove the quoted log lines from a text for another service, even if one has lost a mark.
+
+    >>> without_log_lines(f"web is down: {quote_log('no camera')}; port 80 is closed")
+    'web is down: <left out>; port 80 is closed'
+    """
+    return re.sub(rf"“[^”\n]*”?|{REDACTED}[^“”\n]*”", LEFT_OUT, text)
 
 
 def _mask_request_target(match: re.Match[str]) -> str:

@@ -33,12 +33,12 @@ applications-refused:
 silent-losses:
   lost:
     - multiroom.*Cannot assign requested address
-    - ^boss no longer runs python indexer. FileNotFoundError
-    - ^exporter keeps logging a new error. export failed
+    - ^boss no longer runs python indexer. “FileNotFoundError
+    - ^exporter keeps logging a new error. “export failed
     - ^flows is no longer connected to .*203\.0\.113\.2
     - ^game no longer listens on port 45123/udp
     - ^jobs is no longer connected to redis-server \(/run/redis/redis\.sock
-    - ^library started before /mnt/late was mounted. skipping a folder
+    - ^library started before /mnt/late was mounted. “skipping a folder
     - ^radio no longer holds the device /dev/ttyUSB
     - ^recorder holds /mnt/late/readings\.csv beneath
     - ^scans is no longer in the group scanner, which gave it access to /srv/scans

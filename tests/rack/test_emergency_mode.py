@@ -30,7 +30,7 @@ def test_drill_quotes_the_emergency_mode_console_line_and_recovers_the_machine(
     told = demo_room.run("test_nas_is_away_while_a_client_boots", "nas1", file="test_nas_outage.py")
     assert told.exit_code == 1
     reason = told.in_terminal("fail")["boot", "pve1"]
-    assert "pve1 is stuck during boot; its console shows: 'You are in emergency mode" in reason
+    assert "pve1 is stuck during boot; its console shows: “You are in emergency mode" in reason
     assert told.in_summary("fail")["boot", "pve1"] == reason
     assert told.summary["duration_s"] < 60 * MINUTES * slowness()
     assert reachable("pve1")

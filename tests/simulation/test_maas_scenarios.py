@@ -68,7 +68,7 @@ def test_maas_restart_scenarios_renew_the_dhcp_lease_of_every_guest_that_opted_i
     assert all("renewed its lease: 10.0.0." in it["proof"] for it in active[1:])
 
 
-KILLED = "nobody-killed [a1] the kernel of a1 killed dns1 (simulation): 200 oom-kill:"
+KILLED = "nobody-killed [a1] the kernel of a1 killed dns1 (simulation): “200 oom-kill:"
 ILL: tuple[tuple[str, str, dict[str, Any], str, str], ...] = (
     (
         "test_maas_restart",

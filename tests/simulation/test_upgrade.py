@@ -94,12 +94,12 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "failed unit": (
         {"after": {"unit": {"active": "failed"}, "words": "bad option password=hunter22"}},
         {},
-        "fail: app.service has failed: bad option password=<secret>",
+        "fail: app.service has failed: “bad option password=<secret>”",
     ),
     "failed unit without an error in its log": (
         {"after": {"unit": {"active": "failed"}, "words": "old format"}},
         {},
-        "fail: app.service has failed; its log ends with: old format",
+        "fail: app.service has failed; its log ends with: “old format”",
     ),
     "emptied database": (
         {"after": {"data": {}}},
@@ -182,7 +182,7 @@ CASES: dict[str, tuple[dict[str, Any], dict[str, Any], str]] = {
     "old data": (
         {"after": {"container": {"Status": "exited", "ExitCode": 1}, "words": "old format"}},
         IMAGES,
-        "fail: compose/web: web has exited with status 1: old format",
+        "fail: compose/web: web has exited with status 1: “old format”",
     ),
     "flapping": (
         {"after": {"restarts": lambda age_s: int(age_s // 4)}},

@@ -11,6 +11,7 @@ from blackstart.drills.invariants.findings import TargetFindingCollector
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.values.durations import format_duration
+from blackstart.runtime.redaction import quote_log
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +44,7 @@ class FilesRestoredInvariant:
             _check_restored_files(findings, declared, found)
             findings.seen(f"restored within {took}")
         elif ended is not None:
-            output = found.said or "no output"
+            output = quote_log(found.said) or "no output"
             findings.failed(f"the restore command exited with {ended}: {output}")
         return (findings.judgement(f"restored on {declared.host} within {took}, and verified"),)
 

@@ -27,6 +27,7 @@ from blackstart.model.snapshots.facts import ABSENT
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Observed
 from blackstart.predict.upgrades.model import summarise_upgrade_size
+from blackstart.runtime.redaction import quote_log
 
 SILENT = "not running"
 """Part of Proxmox VE's error for a stopped guest, and for a configured agent that does not answer
@@ -156,7 +157,7 @@ def _judge_by_console(
 ) -> Judgement:
     """Judge a copy without a guest agent by its console, which shows the boot but no services."""
     if stopped := find_boot_stop_line(console):
-        findings.failed(f"the copy's boot is stuck; its console shows: {stopped}")
+        findings.failed(f"the copy's boot is stuck; its console shows: {quote_log(stopped)}")
     elif not waits_for_login(console):
         findings.unproven("the copy has no guest agent, and its console shows no login prompt")
     elif promised:

@@ -45,6 +45,7 @@ from blackstart.observe.hoststate.waiting.wait_policy import (
 from blackstart.observe.hoststate.waiting.waiter import sample_of
 from blackstart.predict.upgrades.job_log import NO_NETWORK, join_last_lines
 from blackstart.predict.upgrades.jobs import SHELL
+from blackstart.runtime.redaction import quote_log
 
 MOST_LOGS = 10
 Causes = dict[str, bool]
@@ -233,7 +234,7 @@ class UpgradedGuestInspector:
                 log = self._session.shell.run(script_with_prologue("logs"), container).stdout
             except DriverError:
                 log = ""
-            end = join_last_lines(log.splitlines())
+            end = quote_log(join_last_lines(log.splitlines()))
             causes[problem] = f"{problem}: {end}" if end else problem, bool(NO_NETWORK.search(end))
         if (result := inspection.result) is not None:
             logs = read_logs(self._reader.runner, self._guest, result.owners, result.before)

@@ -14,6 +14,7 @@ from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.diagnosing.assessment import CauseWithRegressions
 from blackstart.predict.upgrades.job_log import join_last_lines
 from blackstart.predict.upgrades.model import PendingGuestUpgrade
+from blackstart.runtime.redaction import quote_log
 
 JUDGEMENT = UPGRADE_JUDGEMENT
 PARTS = (
@@ -71,7 +72,7 @@ def describe_loss(loss: CauseWithRegressions) -> str:
     has_stopped = loss.problem.part in ("units", "containers")
     own = [it for it in loss.log if not it.startswith("systemd: ")]
     if has_stopped and own and not any(it in loss.reason for it in own):
-        return f"{loss.reason}; its log ends with: {join_last_lines(own)}"
+        return f"{loss.reason}; its log ends with: {quote_log(join_last_lines(own))}"
     return loss.reason
 
 

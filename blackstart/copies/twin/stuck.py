@@ -12,6 +12,7 @@ from blackstart.copies.twin.loss import BOOTS, LOGIN, NETWORK, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
 from blackstart.observe.hoststate.diagnosing.assessment import EVIDENCE_LINES
 from blackstart.observe.hoststate.losses.logs import best_line
+from blackstart.runtime.redaction import quote_log
 
 _RELEVANT = {
     LOGIN: re.compile(r"ssh|nftables|firewall|ufw|iptables", re.IGNORECASE),
@@ -42,7 +43,7 @@ def with_console(
         cause = next(iter(panics), "") or cause or console_cause(trouble, last)
     return replace(
         loss,
-        cause=cause,
+        cause=quote_log(cause),
         evidence=(
             *(f"console: {line}" for line in shown),
             *(f"journal: {line}" for line in relevant[:EVIDENCE_LINES]),

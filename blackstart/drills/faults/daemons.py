@@ -19,6 +19,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.service_units import MAAS_DEB_UNITS, MAAS_SNAP
 from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, messages
 from blackstart.pace import paced
+from blackstart.runtime.redaction import quote_log
 
 SNAP_START_S = paced(20.0)
 """Seconds for which each of the three attempts of a revert waits for the snap's daemons."""
@@ -78,7 +79,7 @@ def read_daemons(site: SiteDrivers, host: str, units: Sequence[str]) -> dict[str
 
 
 def logged_error(site: SiteDrivers, host: str, daemon: str, within_s: float) -> str:
-    """Return the recent log line that best explains a daemon's failure, or an empty string.
+    """Quote the recent log line that best explains a daemon's failure, or an empty string.
 
     ``daemon`` is a unit, or a program in the MAAS snap. Those share one unit, whose log any of them
     can flood.
@@ -95,7 +96,7 @@ def logged_error(site: SiteDrivers, host: str, daemon: str, within_s: float) -> 
     except DriverError:
         return ""
     log = messages(clean_lines(lines), of_unit=True)
-    return next(filter(_PLACE_IN_FILE.search, log), "") or best_line(log)
+    return quote_log(next(filter(_PLACE_IN_FILE.search, log), "") or best_line(log))
 
 
 def confirm_snap_daemons(

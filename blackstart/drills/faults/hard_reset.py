@@ -16,6 +16,7 @@ from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE, SHARES_KERNEL
+from blackstart.runtime.redaction import quote_log
 
 NAME = "hard-reset"
 TRIGGER = "/proc/sysrq-trigger"
@@ -89,9 +90,8 @@ class HardResetFault(RebootFault):
                     self.target, FIND_UNCLEAN_STOP, timeout_s=COMMAND_TIMEOUT_S
                 )
                 if line := result.stdout.strip():
-                    return FaultConfirmation(
-                        True, f"{proof.detail}; its journal shows an unclean stop: {line}"
-                    )
+                    stop = f"its journal shows an unclean stop: {quote_log(line)}"
+                    return FaultConfirmation(True, f"{proof.detail}; {stop}")
         return proof
 
 

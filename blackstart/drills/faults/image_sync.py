@@ -38,6 +38,7 @@ from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.repairs.maas import stop_maas_image_import
 from blackstart.model.site.hosting import has_guests, maas_hosts
 from blackstart.pace import paced
+from blackstart.runtime.redaction import quote_log
 
 BITE_S = paced(180.0)
 """Seconds to wait for an import to start; MAAS queues it for a worker, which asks the mirror."""
@@ -163,7 +164,7 @@ class MaasImageSyncFault(UndoStepReverter):
         line = next((kill.line for kill in new if kill.killed_process_of(own)), None)
         if line is None:
             return False, f"the kernel of {node} killed no guest"
-        return True, f"the kernel of {node} killed {self.target}: {line}"
+        return True, f"the kernel of {node} killed {self.target}: {quote_log(line)}"
 
     def _check_maas_reports_import(self, site: SiteDrivers, plan: FaultPlan) -> tuple[bool, str]:
         images = _require_image_driver(site)

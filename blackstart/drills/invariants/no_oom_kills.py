@@ -17,6 +17,7 @@ from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.site.hosting import maas_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import HostFacts
+from blackstart.runtime.redaction import quote_log
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,7 @@ class NoOomKillsInvariant(PerTargetInvariant[None]):
             whom = "a process outside any guest"
             if killed is not None:
                 whom = name_of_oom_killed_guest(evidence.inventory, node, killed)
-            findings.failed(f"the kernel of {node} killed {whom} ({source}): {line}")
+            findings.failed(f"the kernel of {node} killed {whom} ({source}): {quote_log(line)}")
         counted = (now or 0) - (was or 0 if same_boot else 0)
         if was is not None and counted > 0 and not lines:
             findings.failed(

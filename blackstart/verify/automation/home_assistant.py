@@ -11,6 +11,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.store import FindingStore
 from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.history.record import DrillHistory
+from blackstart.runtime.redaction import without_log_lines
 from blackstart.verify.automation.metrics import DECISIONS, LatestGoNoGoDecision
 from blackstart.verify.automation.watch.state import DECISION_WORDS, WatchState
 
@@ -119,7 +120,7 @@ def _state_payload(
     return {
         "problem": "ON" if has_problem else "OFF",
         "drill": last.verdict.value if last else None,
-        "reason": last.reason if last else None,
+        "reason": without_log_lines(last.reason) if last else None,
         "recovery": last.recovery_s if last else None,
         "passed": passed.isoformat() if passed else None,
         "verify": decided.decision if decided else None,

@@ -25,7 +25,7 @@ from blackstart.reports.drill.key_points import (
 )
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
-from blackstart.runtime.redaction import mask
+from blackstart.runtime.redaction import mask, without_log_lines
 
 TITLE, LINE = 150, 300
 """The maximum lengths of a title and of a line; some services reject longer ones."""
@@ -172,6 +172,6 @@ def _with_absolute_path(option: re.Match[str]) -> str:
 
 
 def shorten(text: str, max_length: int | None) -> str:
-    """Mask the text, join it into one line, and truncate it with an ellipsis if it is too long."""
-    text = mask(text).replace("\n", "; ")
+    """Remove secrets and log lines, join the text into one line, and truncate it if too long."""
+    text = without_log_lines(mask(text)).replace("\n", "; ")
     return text if max_length is None or len(text) <= max_length else f"{text[: max_length - 1]}…"

@@ -28,6 +28,7 @@ from blackstart.reports.findings.table import truncate_lines
 from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime import directories
+from blackstart.runtime.redaction import without_log_lines
 from blackstart.secrets import resolve
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.consent_expiry import find_ending_consents
@@ -236,7 +237,8 @@ def send_message(
 
     def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
         good = notification.verdict is Verdict.PASS
-        return send(urls, notification.title, notification.body, good=good)
+        title, body = map(without_log_lines, (notification.title, notification.body))
+        return send(urls, title, body, good=good)
 
     return _deliver_to_references(references, send_to, service_name)
 

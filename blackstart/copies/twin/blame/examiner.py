@@ -48,6 +48,7 @@ from blackstart.observe.hoststate.losses import logs
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE
+from blackstart.runtime.redaction import quote_log
 
 SH = sections.ShellScriptFile(__file__)
 MOST_EXPLAINED = 40
@@ -222,7 +223,7 @@ class TwinFailureDiagnoser:
     def _cause(self, loss: TwinRegression, log: Sequence[str]) -> str:
         problem = loss.problem
         if problem is None or problem.part == "guests":
-            return logs.best_line(log)
+            return quote_log(logs.best_line(log))
         explanation = logs.explain(problem, log, self.before, loss.state)
         return explanation.removeprefix(problem.text).lstrip(": ")
 

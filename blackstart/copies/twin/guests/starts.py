@@ -24,6 +24,7 @@ from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.errors import DriverError
 from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.results.fixes import Fix
+from blackstart.runtime.redaction import quote_log
 
 STEP_S = 660
 _SH = sections.ShellScriptFile(__file__)
@@ -153,7 +154,7 @@ class NestedVmStartTracker:
             f"the virtual machine {vm.label} does not start",
             fix=Fix.advice("repair this while the guest still runs", shlex.join([*inspect, vm.id])),
             final=True,
-            cause=clean(cause),
+            cause=quote_log(clean(cause)),
             lack=lack,
         )
 

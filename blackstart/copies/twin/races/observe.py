@@ -28,6 +28,7 @@ from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.startup.dependencies import mount_holding, name_servers
 from blackstart.observe.hoststate.startup.symptoms import suspects_of
+from blackstart.runtime.redaction import quote_log
 
 _STARTED_PARTS = ("units", "user_units", "containers", "podman")
 _STILL_RUNS = TwinLimitation(
@@ -118,7 +119,7 @@ def observe(
     for consumer, (text, is_inconclusive) in lost.items():
         lines = [*map(clean, log.get(consumer, ()))]
         failures[consumer] = DependentServiceFailure(
-            ": ".join(filter(None, (text, logs.best_line(lines)))),
+            ": ".join(filter(None, (text, quote_log(logs.best_line(lines))))),
             tuple(lines[-EVIDENCE_LINES:]),
             journal.gave_up_s(consumer),
             is_inconclusive,

@@ -18,8 +18,9 @@ from blackstart.model.hosts.stopped_boot import (
     waits_for_login,
 )
 from blackstart.model.results.reasons import EngineVerdictReason
+from blackstart.model.values.printable import printable
 from blackstart.pace import paced
-from blackstart.runtime.redaction import mask_log_line, mask_output
+from blackstart.runtime.redaction import mask_log_line, mask_output, quote_log
 
 POLL_S = 5.0
 STOPPED_S = paced(30.0)
@@ -153,4 +154,4 @@ class ConsoleRecorder(Measurement):
 
 
 def _stuck_boot_message(host: str, machine: _MachineConsole) -> str:
-    return f"{host} is stuck during boot; its console shows: {machine.line!r}"
+    return f"{host} is stuck during boot; its console shows: {quote_log(printable(machine.line))}"

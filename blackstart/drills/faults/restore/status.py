@@ -13,6 +13,7 @@ from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import START_RECORDS
 from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, read_failure_reason
 from blackstart.pace import paced
+from blackstart.runtime.redaction import quote_log
 
 READ_TIMEOUT_S = paced(30.0)
 PER_SERVICE_S = paced(5.0)
@@ -84,7 +85,7 @@ def _explain(site: SiteDrivers, host: str, status: RestoreStepStatus) -> str:
     if status.attempts:
         text += f" after {status.attempts} attempt{'s' if status.attempts > 1 else ''} to start it"
     result = site.runner.run(host, f"cat {step.record}.error", timeout_s=READ_TIMEOUT_S)
-    error = best_line(clean_lines(result.stdout.splitlines()))
+    error = quote_log(best_line(clean_lines(result.stdout.splitlines())))
     # systemctl only refers to the journal, whereas an engine knows why a container did not start.
     if step.service and (step.service.manager == "systemd" or not error):
         error = (

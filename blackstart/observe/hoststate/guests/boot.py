@@ -16,6 +16,7 @@ from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.boot_errors import find_guest_dead_end
 from blackstart.observe.hoststate.guests.model import GuestActivity, GuestState
 from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
+from blackstart.runtime.redaction import quote_log
 
 NOT_BOOTED = "not booted"
 FIRMWARE_S = 60
@@ -132,7 +133,7 @@ def compare_boot(pair: GuestBeforeAfter) -> bool:
         return False
     reasons = reasons or "its hypervisor sees no sign of an operating system"
     if new.screen and new.screen.line:
-        reasons += f'; its screen shows "{new.screen.line}", as it may have before'
+        reasons += f"; its screen shows {quote_log(new.screen.line)}, as it may have before"
     pair.comparison.unread.append(
         pair.problem(
             f"runs, but its boot was not seen: {reasons}",
@@ -152,7 +153,7 @@ def _report_dead_end(pair: GuestBeforeAfter, missing: Collection[GuestOsLiveness
         return False
     if pair.old.manager and not (missing or shows_system(pair.old.activity)):
         return False
-    text = f'runs, but has not booted: {dead_end.text} ("{screen.line}")'
+    text = f"runs, but has not booted: {dead_end.text} ({quote_log(screen.line)})"
     if screen.file:
         text += f"; its screen is in {screen.file}"
     boots_from_network = dead_end.in_firmware and GuestOsLivenessSignal.READS not in missing

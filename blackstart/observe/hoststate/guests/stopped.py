@@ -13,6 +13,7 @@ from blackstart.observe.hoststate.changes import STOPPED
 from blackstart.observe.hoststate.guests import commands
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState
 from blackstart.observe.hoststate.guests.pair import GuestBeforeAfter
+from blackstart.runtime.redaction import quote_log
 
 FAILED_START = "failed start"
 """The kind of a problem about a guest that was started in this boot, and does not run."""
@@ -84,7 +85,7 @@ def _start_error(guest: GuestState) -> str:
     """Return why a guest's latest start has failed, as far as that is known."""
     causes = [f"the node has no bridge {name}" for name in guest.missing_bridges]
     if guest.event and guest.event.kind == "failed":
-        causes.append(guest.event.text)
+        causes.append(quote_log(guest.event.text))
     return "; ".join(causes)
 
 

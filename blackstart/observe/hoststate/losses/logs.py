@@ -30,7 +30,7 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.containers import DOCKER_RUNS
 from blackstart.observe.hoststate.subjects.packages import describe_refresh
 from blackstart.runtime.echoes import LEFT_OUT, without_excerpts
-from blackstart.runtime.redaction import mask_log_line
+from blackstart.runtime.redaction import mask_log_line, quote_log
 
 MOST_OWNERS = 40
 LONGEST_LINE = 400
@@ -101,13 +101,13 @@ def read_logs(
 
 
 def read_failure_reason(runner: CommandRunner, host: str, name: str, manager: str) -> str:
-    """Return the log line that best explains why a service is down; nothing if none can be read.
+    """Quote the log line that best explains why a service is down; nothing if none can be read.
 
     ``manager`` is ``systemd``, ``docker`` or ``podman``.
     """
     lines = _run_scripts(runner, host, {name: _service_script(name, manager)}).get(name, ())
     log = messages(clean_lines(lines), of_unit=manager == "systemd")
-    return _with_details(best_line(log), log)
+    return quote_log(_with_details(best_line(log), log))
 
 
 def _service_script(name: str, manager: str) -> str:
@@ -220,6 +220,7 @@ def explain(
         if line:
             text += f", and {display_name(owner)} logs" if cause.chain[1:] else ", which logs"
     line = line or _line_from_log(problem, log, before)
+    line = line if line.startswith(_CYCLE) else quote_log(line)
     if after is not None and "Dependency failed" in line:
         line += "".join(
             f" It requires {name}, which failed at first."
@@ -240,7 +241,7 @@ def with_error_text(
     """Return a problem about a logged error with that error's line; any other as it is."""
     if (problem.part, problem.kind) != ("behaviour", "errors"):
         return problem
-    line = clean(_without_client(blame(problem, before, after).line))
+    line = quote_log(clean(_without_client(blame(problem, before, after).line)))
     return problem.model_copy(update={"text": f"{problem.text}: {line}"}) if line else problem
 
 
@@ -249,7 +250,7 @@ def with_new_error(text: str, problem: StateRegression, before: HostState, after
     if problem.part in _STOPPED or blame(problem, before, after).line:
         return text
     line = clean(_without_client(first_new_error(owner_of(problem), before, after)))
-    return f"{text}; it logged: {line}" if line and line not in text else text
+    return f"{text}; it logged: {quote_log(line)}" if line and line not in text else text
 
 
 def _retried_requirements(unit: str, state: HostState) -> list[str]:

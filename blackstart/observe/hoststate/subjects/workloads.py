@@ -28,7 +28,7 @@ from blackstart.observe.hoststate.subject_base import (
     status_command,
 )
 from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
-from blackstart.runtime.redaction import mask_log_line
+from blackstart.runtime.redaction import mask_log_line, quote_log
 
 PART = "workloads"
 NODE, RESTARTED = "node", "restarted"
@@ -284,7 +284,7 @@ def _quote(text: str) -> str:
     line = mask_log_line(printable(" ".join(text.split())))
     if len(line) > LONGEST_QUOTE:
         line = f"{line[: LONGEST_QUOTE // 2]} … {line[-LONGEST_QUOTE // 2 :]}"
-    return f": {line}" if line else ""
+    return f": {quote_log(line)}" if line else ""
 
 
 WORKLOADS = HostStateTopic(

@@ -317,7 +317,7 @@ def test_missing_sha256sum_program_is_not_mistaken_for_a_missing_file(said, foun
     ("shown", "verdict", "said"),
     [
         ("\n\nfar login: ", "unproven", "without a guest agent, dns/ns could not be checked"),
-        ("error: no such device.\ngrub rescue> ", "fail", "its console shows: grub rescue>"),
+        ("error: no such device.\ngrub rescue> ", "fail", "its console shows: “grub rescue>"),
         ("[ OK ] Reached target", "unproven", "its console shows no login"),
         ("", "unproven", NO_AGENT),
     ],

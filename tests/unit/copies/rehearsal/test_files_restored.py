@@ -48,7 +48,7 @@ def test_file_restore_check_passes_when_the_restored_files_match_the_inventory()
         ({"ended": seen("running")}, "fail", "still running after 90s"),
         ({"ended": seen("full")}, "unproven", "/var/tmp is too full"),
         ({"ended": seen("lost")}, "unproven", "killed by something else"),
-        ({"ended": seen("1"), "said": "wrong password"}, "fail", "exited with 1: wrong password"),
+        ({"ended": seen("1"), "said": "wrong password"}, "fail", "exited with 1: “wrong password”"),
         ({"sentinel": seen("")}, "fail", "/srv/.sentinel is missing from the restored files"),
         ({"sentinel": seen("99")}, "fail", "differs from the live file"),
         ({"running": seen("")}, "unproven", "no /srv/.sentinel on box to compare with"),

@@ -134,7 +134,7 @@ def test_cause_of_a_failed_unit_is_the_programs_error_line_rather_than_a_systemd
         "systemd[1]: app.service: Failed with result 'exit-code'.",
     ]
     (loss,) = explain(tmp_path, {"app.service": journal * 3})
-    assert loss.cause == "python: json.decoder.JSONDecodeError: Expecting value"
+    assert loss.cause == "“python: json.decoder.JSONDecodeError: Expecting value”"
     assert (len(loss.evidence), loss.lack) == (len(journal) + 1, None)
 
 

@@ -123,7 +123,7 @@ def test_changed_http_status_is_explained_with_both_statuses_and_the_servers_log
         tmp_path, snapshot(answers=site(200, LOCAL)), journals, answers=site(502, LOCAL)
     )
     assert (
-        "answered 200, and now 502: nginx: connect() to 127.0.0.1:8101 failed" in loss.explanation
+        "answered 200, and now 502: “nginx: connect() to 127.0.0.1:8101 failed" in loss.explanation
     )
 
 
@@ -217,7 +217,7 @@ def test_container_guest_that_never_starts_in_the_twin_fails_with_its_log_line_a
     ]
     (loss,) = explain(tmp_path, before, {"pve-guests": journal}, guests=())
     assert (loss.key, loss.lack) == ((GUESTS, "101"), None)
-    assert loss.cause == "pvesh: CT 101: unable to parse config"
+    assert loss.cause == "“pvesh: CT 101: unable to parse config”"
 
 
 def test_missing_vnc_port_of_a_virtual_machine_is_a_minor_twin_limitation():

@@ -83,7 +83,7 @@ def test_stuck_boot_ends_the_drill_early_and_power_cycles_the_host(tmp_path: Pat
     with pytest.raises(DrillFailed) as caught:
         made.run(fault)
     assert str(caught.value).count("FAIL boot [a1]") == 1
-    assert "its console shows: 'You are in emergency mode." in str(caught.value)
+    assert "its console shows: “You are in emergency mode." in str(caught.value)
     assert "revert could not be confirmed" not in str(caught.value)
     assert made.world.host_up("a1")
     assert made.left_open() == 0
@@ -155,7 +155,7 @@ def test_stuck_boot_is_detected_on_the_console_even_if_an_old_ssh_session_still_
     while aborted is None:
         site.clock.sleep(10)
         aborted = consoles.abort_reason()
-    assert "its console shows: 'You are in emergency mode" in str(aborted)
+    assert "its console shows: “You are in emergency mode" in str(aborted)
 
 
 def test_host_that_accepts_a_login_is_not_power_cycled_for_console_errors(tmp_path: Path) -> None:

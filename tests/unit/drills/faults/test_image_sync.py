@@ -134,7 +134,7 @@ class TestProof:
         one.shell.rules["/dev/kmsg"] = kernel(oom(450, "/qemu.slice/101.scope"))
         proof = sync_maas_images("dns1").prove_active(one.site, plan)
         assert proof.holds
-        assert proof.detail.startswith("the kernel of a1 killed dns1: oom-kill:")
+        assert proof.detail.startswith("the kernel of a1 killed dns1: “oom-kill:")
 
     @pytest.mark.parametrize(
         "log",

@@ -154,7 +154,7 @@ def test_daemon_that_stays_down_after_a_maas_restart_is_reported_with_its_log_li
     assert fault.prove_active(host.site, plan).holds
     proof = fault.prove_healed(host.site, plan)
     assert not proof.holds
-    assert f"{unit}.service is {state}; {line}" in proof.detail
+    assert f"{unit}.service is {state}; “{line}”" in proof.detail
 
 
 def test_maas_snap_restart_is_confirmed_only_when_every_daemon_has_a_new_process() -> None:

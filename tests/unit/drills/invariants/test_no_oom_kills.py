@@ -29,7 +29,7 @@ def test_oom_check_passes_for_nodes_without_oom_kills() -> None:
 def test_oom_check_fails_with_the_name_of_the_killed_guest_and_the_log_line() -> None:
     item = judged(with_lines(BOX))["a1"]
     assert item.verdict is Verdict.FAIL
-    assert item.reason == f"the kernel of a1 killed box (journalctl): {BOX}"
+    assert item.reason == f"the kernel of a1 killed box (journalctl): “{BOX}”"
 
 
 def test_oom_check_fails_when_a_host_process_was_killed() -> None:

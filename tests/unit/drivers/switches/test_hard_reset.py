@@ -30,7 +30,7 @@ def test_it_needs_no_power_control_and_quotes_the_unclean_stop(tmp_path):
     answering(lab, {FIND_UNCLEAN_STOP: CommandResult(0, "EXT4-fs (vda): recovery complete\n", "")})
     lab.run(hard_reset("a1"), attended=False)
     assert lab.world.nodes["a1"].boot == 2
-    assert "unclean stop: EXT4-fs" in lab.step("fault.revert-proven")["proof"]
+    assert "unclean stop: “EXT4-fs" in lab.step("fault.revert-proven")["proof"]
 
 
 def test_a_connection_that_hangs_is_the_expected_response(tmp_path):

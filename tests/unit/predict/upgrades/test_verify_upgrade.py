@@ -159,7 +159,7 @@ def test_failed_unit_and_its_closed_port_are_one_finding_that_quotes_the_log() -
     logs = {"web.service": ["web: unknown option tls"]}
     run = after(reading(**units(FAILED)).model_copy(update={"logs": logs}))
     (loss,) = (it for it in run.findings if it.problem)
-    assert "unknown option tls; as a result, port 80/tcp" in loss.problem
+    assert "unknown option tls”; as a result, port 80/tcp" in loss.problem
     assert "ports_survive_the_upgrade" not in {it.check for it in run.findings}
 
 

@@ -31,7 +31,7 @@ from blackstart.reports.findings.store import (
     update_under_lock,
     with_new_runs,
 )
-from blackstart.runtime.redaction import register_secret
+from blackstart.runtime.redaction import mask, quote_log, register_secret
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.verify.automation import notify as telling
 from blackstart.verify.automation.drill_run import print_overdue_findings
@@ -40,6 +40,7 @@ from blackstart.verify.automation.message import (
     compose_drill_message,
     compose_message,
 )
+from blackstart.verify.automation.publish import render_mqtt_messages
 from tests.support.reports.drill_directory import REBOOT_OF_PVE1, Story, make
 from tests.support.servers.notification_receiver import Receiver
 
@@ -126,6 +127,33 @@ def test_notification_has_each_cause_once_with_its_fix_and_absolute_paths(tmp_pa
     assert "    fix: docker start wiki  # on pve1" in body.splitlines()
     assert body.count(f"resume --inventory {tmp_path}/home.yaml") == 1
     assert body.count(f"evidence: {tmp_path}/drills/") == 3
+
+
+def test_notification_names_the_cause_without_its_log_line(tmp_path: Path) -> None:
+    reason = f"wiki has failed: {quote_log('no “zq” zq' * 40)}; as a result, port 80 is closed"
+    message = told(tmp_path, Story(extra=(failed("came-back", "pve1", reason),)))
+    for text in (message.title, message.body):
+        assert "wiki has failed: <left out>; as a result, port 80 is closed" in text
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("text", ["wiki: “zq”", "wiki: “zq, cut", "wiki: token: “zq42 a! zq”"])
+def test_no_log_line_is_sent_even_if_it_was_cut_or_masked(receiver, monkeypatch, text) -> None:
+    monkeypatch.setenv("TO", receiver.url("json"))
+    telling.send_message(["env:TO"], Notification(Verdict.FAIL, mask(text), f"{text}\nfix"))
+    ((_, sent),) = receiver.got
+    assert "zq" not in str(sent)
+    assert sent["title"].startswith("wiki: ")
+    assert sent["message"].endswith("fix")
+
+
+def test_mqtt_state_has_no_log_line(tmp_path: Path) -> None:
+    site = load(resolve_shipped("inventory/rack.yaml"))
+    loss = failed("came-back", "pve1", f"wiki has failed: {quote_log('zq')}")
+    make(tmp_path / "drills", Story(extra=(loss,)))
+    payloads = str(render_mqtt_messages(site, tmp_path / "drills"))
+    assert "wiki has failed: <left out>" in payloads
+    assert "zq" not in payloads
 
 
 def test_notification_title_puts_an_unreverted_fault_first(tmp_path: Path) -> None:

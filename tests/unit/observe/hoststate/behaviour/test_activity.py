@@ -76,7 +76,7 @@ def test_writer_needs_a_hold_time_only_if_it_had_stopped(first, is_finished):
 def test_loss_quotes_the_error():
     (loss,) = after_fault(STEADY, IDLE | PAUSED, ON_SHARE).losses
     assert (
-        "app was writing steadily, and has written nothing since this error: An I/O" in loss.reason
+        "app was writing steadily, and has written nothing since this error: “An I/O" in loss.reason
     )
 
 

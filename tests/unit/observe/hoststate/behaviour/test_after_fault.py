@@ -58,14 +58,14 @@ def test_lasting_error_is_a_loss_if_the_service_used_what_was_away(was, now, par
 def test_loss_quotes_the_error_and_states_its_onset_and_the_context():
     (loss,) = after_fault({}, LASTING, ON_SHARE).losses
     assert loss.reason == (
-        f"app keeps logging a new error: {ERROR}; "
+        f"app keeps logging a new error: “{ERROR}”; "
         "app began to log errors after 31 s of the outage; nas takes 95s to reboot"
     )
 
 
 def test_warning_quotes_the_error():
     (warning,) = after_fault({}, LASTING).warnings
-    assert warning.text == f"app keeps logging a new error: {ERROR}"
+    assert warning.text == f"app keeps logging a new error: “{ERROR}”"
 
 
 def test_undecided_error_extends_the_wait_and_cannot_fail():

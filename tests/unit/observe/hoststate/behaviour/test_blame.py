@@ -54,10 +54,10 @@ def site(status, boot_id, **logs):
     [
         (
             {"db": logging("Access denied", 99.5)},
-            "app, and db logs: Access denied (edited since the previous boot: /etc/db/tuning.cnf)",
+            "and db logs: “Access denied” (edited since the previous boot: /etc/db/tuning.cnf)",
         ),
         ({"db": logging("Access denied", 50)}, "behind it is app"),
-        ({"app": logging("Fatal error: typo", 99.5)}, "app, which logs: Fatal error: typo"),
+        ({"app": logging("Fatal error: typo", 99.5)}, "app, which logs: “Fatal error: typo”"),
         ({"proxy": logging("error: dial tcp 127.0.0.1:8123", 99.5)}, "behind it is app"),
     ],
 )
@@ -83,7 +83,7 @@ def test_failed_unit_is_not_explained_by_an_error_that_it_always_logs():
     after = host({}, "second", **units({APP: unit("failed")}))
     log = ["app: plugin 4: No such file or directory", "app: invalid option"]
     (loss,) = assess("nas", before, after).with_logs({APP: log}).losses
-    assert loss.reason.endswith("invalid option")
+    assert loss.reason.endswith("invalid option”")
     assert loss.log == ("app: invalid option",)
 
 

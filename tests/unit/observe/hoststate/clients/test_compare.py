@@ -298,7 +298,7 @@ def test_lost_zone_is_explained_by_the_error_that_names_it():
         state(answers=dns(result, name="lab.lan")) for result in ("NOERROR", "SERVFAIL")
     )
     log = ["named: zone old.lan/IN: bad name", "named: zone lab.lan/IN: journal rollforward failed"]
-    assert explain(compare(before, after).lost[0], log, before).endswith(log[1])
+    assert explain(compare(before, after).lost[0], log, before).endswith(f"“{log[1]}”")
 
 
 def test_edited_daemon_json_is_named_with_a_containers_lookups():

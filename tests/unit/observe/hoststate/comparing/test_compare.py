@@ -194,7 +194,7 @@ def test_failed_nginx_unit_and_its_refused_port_are_one_failure_that_quotes_the_
     (result,) = judge(before, after, logs={"nginx.service": ["nginx: [emerg] unknown directive"]})
     assert result.verdict is Verdict.FAIL
     assert (
-        "has failed: nginx: [emerg] unknown directive; as a result, nginx: port 80" in result.reason
+        "failed: “nginx: [emerg] unknown directive”; as a result, nginx: port 80" in result.reason
     )
 
 
@@ -215,7 +215,7 @@ def test_allowlist_entry_for_a_failed_unit_also_covers_its_failed_http_probes_un
 @pytest.mark.parametrize(
     ("log", "expected"),
     [
-        (["a: *** FATAL ERROR ***", "a: at line 7", "systemd: Failed to start"], "*** at line 7;"),
+        (["a: *** FATAL ERROR ***", "a: at line 7", "systemd: Failed to start"], "*** at line 7”"),
         (
             ["a: invalid value", "systemd: Can't open PID file: No such file or directory"],
             "invalid value",

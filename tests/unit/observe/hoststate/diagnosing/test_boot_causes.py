@@ -255,7 +255,7 @@ def test_forwarder_without_an_upstream_has_its_log_line_and_the_edited_file():
     line = "dnsmasq: ignoring nameserver 192.0.2.10 - local interface"
     had = root("NOERROR") | {"edited": ("/etc/motd", "/etc/network/interfaces")}
     assert diagnose(had, root("REFUSED"), line).reason.endswith(
-        f"no longer resolve: {line} (edited since the previous boot: /etc/network/interfaces)"
+        f"no longer resolve: “{line}” (edited since the previous boot: /etc/network/interfaces)"
     )
 
 

@@ -121,7 +121,7 @@ def test_ha_error_names_the_state_and_the_bridge():
     broken = {"has_ha_error": True, "missing_bridges": ("vmbr1",), "event": FAILED}
     assert outcome(BEFORE, Cluster(container(status="stopped", **broken)).read()) == (
         "final lost: the container web (200) on b is stopped in the HA state error: the node has "
-        f"no bridge vmbr1; {FAILED.text} | on b: create the bridge vmbr1, then: "
+        f"no bridge vmbr1; “{FAILED.text}” | on b: create the bridge vmbr1, then: "
         + clear_ha_error("ct:200")
     )
 

@@ -47,7 +47,7 @@ def test_pod_that_cannot_pull_its_image_is_the_cause_of_its_lost_ingress(cluster
     before = rebooted(cluster)
     cluster.run("wiki-1", waiting="ImagePullBackOff", message="Back-off pulling image wiki:1")
     loss = only_loss(cluster.judge(before, failing={"wiki.lan": BAD_GATEWAY}))
-    assert "wiki-1 on home has the status ImagePullBackOff: Back-off pulling image" in loss.reason
+    assert "wiki-1 on home has the status ImagePullBackOff: “Back-off pulling image" in loss.reason
     assert loss.path == "hosts/home/workloads/default/deployment/wiki"
     assert loss.problem.fix == "k3s kubectl describe -n default pod/wiki-1"
     assert "the Ingress wiki.lan at 192.0.2.10 port 80 answered 200" in loss.consequences[0].text
@@ -82,7 +82,7 @@ def test_ready_pod_that_keeps_restarting_is_reported_with_its_event(cluster, res
     cluster.add("events", "b", reason="BackOff", lastTimestamp=ago(5), **about)
     loss = only_loss(cluster.judge(before))
     assert loss.status is status
-    assert loss.reason.endswith("Liveness probe failed")
+    assert loss.reason.endswith("“Liveness probe failed”")
 
 
 def test_loop_that_only_a_series_of_reads_shows_keeps_its_cause(cluster):
@@ -97,7 +97,7 @@ def test_loop_that_only_a_series_of_reads_shows_keeps_its_cause(cluster):
     )
     after = cluster.read(before).with_restarting(("workloads/default/deployment/wiki",))
     reason = only_loss(assess("home", before, after)).reason
-    assert reason.endswith("restarts in a loop (2 times): Liveness probe failed")
+    assert reason.endswith("restarts in a loop (2 times): “Liveness probe failed”")
 
 
 def test_bare_pod_that_has_ended_is_lost_for_good(cluster):

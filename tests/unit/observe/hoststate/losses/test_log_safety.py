@@ -62,7 +62,7 @@ def test_failure_reason_quotes_only_the_name_of_an_underlined_statement(tmp_path
     tool(tmp_path, "podman", f"[ $1 = inspect ] || printf '%s\\n' {log}")
     runner = LocalRunner(tmp_path)
     reason = logs.read_failure_reason(runner, "box", "app", "podman")
-    assert reason.startswith("app[1]: error in line 2: logn <left out>")
+    assert reason.startswith("“app[1]: error in line 2: logn <left out>")
     (messages,) = logs.read_logs(runner, "box", ["container app"], state()).values()
     assert "app[1]: logn <left out>" in messages
 
