@@ -154,8 +154,10 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     stronger fault needs a limit in the target's consent (docs/reference/faults.md).
 
     --testinfra PATH requires your testinfra suite to pass before each fault and again after it
-    (docs/how-to/monitors.md). --refuse-blockers refuses a drill whose target has an open critical
-    finding (docs/reference/guards.md).
+    (docs/how-to/monitors.md).
+
+    A failed critical check or an open critical finding refuses a drill. On a terminal you are asked
+    instead, unless you give --refuse-blockers (docs/reference/guards.md).
 
     --allow-self allows faults that affect this machine, if blackstart survives them. Its reboot is
     the last drill of a run, and is judged after the boot (docs/how-to/only-server.md).
@@ -194,7 +196,7 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
         raise _default_site_not_armed(inventory.site)
     prompt_before_pytest(inventory)
     _simulate_if_no_machines(inventory, inventory_file, extent, pytest_args)
-    words = [f"--inventory={inventory_file}", "--clean-alluredir"]
+    words = [f"--inventory={inventory_file}"]
     if inventory.rack is not None:
         arm = arm or inventory.site
     if arm is not None:

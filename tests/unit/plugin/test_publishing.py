@@ -197,12 +197,12 @@ def test_only_an_unattended_run_notifies_and_only_once(
 
 def test_plan_lists_a_warning_once_and_the_passed_guards_only_if_verbose(tmp_path):
     make_project(tmp_path)
-    plan = (*PYTEST, "--plan", "-k", "healthy or lost")
+    (tmp_path / "reports/verify").mkdir(parents=True)
+    (tmp_path / "reports/verify/lab.json").write_text("damaged")
+    plan = (*PYTEST, "--plan", "--waive=blockers=known", "-k", "healthy or lost")
     brief, verbose = run(tmp_path, *plan).said, run(tmp_path, *plan, "-v").said
 
-    assert re.findall(r"^(guard|warning) +(no record)?", brief, re.MULTILINE) == [
-        ("warning", "no record")
-    ]
+    assert re.findall(r"^(?:guard|warning) +(\w+)", brief, re.MULTILINE) == ["blockers"]
     assert brief.count("passed; -v shows them") == verbose.count("quorum: passed") == 2
     assert ("downtime" in brief, "downtime" in verbose) == (False, True)
 

@@ -73,7 +73,7 @@ class PassedAttendedRunsGuard:
                 f"{terms.scenario} has {passed} of {NEEDED} attended passes{values}; "
                 f"run it {times} while you watch: {command}"
             )
-        missing = "" if terms.has_record() else f" (no record in {terms.drills.parent})"
+        missing = "" if passed else f" (no record of one in {terms.drills.parent})"
         return (
             f"{terms.scenario} has passed {passed} of the required {NEEDED} times{values} while "
             f"a person watched{missing}; run it in a terminal without --unattended, and watch it"
