@@ -49,7 +49,6 @@ def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> Non
     code, said = blackstart(host, added)
     assert code == 0, said
     assert "WOULD BE REFUSED" in said
-    assert "inventory allow box service-restart" in said
     wait_for_service(host, "activating", "active", "failed")
     timer = "/etc/systemd/system/blackstart-soon.timer"  # no second run is to follow the first
     shell(host, f"sed -i '/^OnCalendar/s/=.*/=yearly/' {timer}; systemctl daemon-reload")

@@ -5,6 +5,7 @@ schedules and users share. The file is written only under the site's lock.
 """
 
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -101,7 +102,7 @@ def hosts_shut_down(plan: FaultPlan, inventory: Inventory) -> tuple[str, ...]:
     return impact(SimpleDisruptiveOperation(plan.nodes_down, guests), inventory).hosts
 
 
-def record_outages(site: SiteDrivers, options: DrillOptions, plans: list[FaultPlan]) -> None:
+def record_outages(site: SiteDrivers, options: DrillOptions, plans: Sequence[FaultPlan]) -> None:
     """Record the hosts that an unattended drill is about to take down. Raises ``Refusal``."""
     if options.unattended and not site.twin:
         now = _outage_now(site, options)
