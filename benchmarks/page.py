@@ -642,9 +642,21 @@ def containers(result: dict[str, Any]) -> Iterator[str]:
     yield goal("at most 1.15 times the baseline", new / old <= 1.15, f"{new / old:.2f} times")
 
 
+def gate(result: dict[str, Any]) -> Iterator[str]:
+    """Format the time that the gate adds to a reboot drill."""
+    names = ("with the gate", "without a gate", "verify")
+    gated, ungated, verified = (result["figures"][f"{name}, s"][1] for name in names)
+    yield f"An idle Debian 12 host in a container runs {result['containers']} Docker containers."
+    yield f"A reboot drill injects its fault {gated:.1f} s after the command starts. That is"
+    yield f"{gated - ungated:.1f} s later than in version 0.9.0, which has no gate, and whose"
+    yield f"`verify --before reboot` takes {verified:.1f} s (medians of {result['rounds']} runs)."
+    yield goal("the gate adds at most 10 s", gated - ungated <= 10, f"{gated - ungated:.1f} s")
+
+
 COMMANDS: Sections = {
     "first_drill": ("From a clone to the report", first_drill),
     "releases": ("A drill on one host", releases),
+    "gate": ("The gate of a reboot drill", gate),
     "verify_host": ("Checking one host", verify_host),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
