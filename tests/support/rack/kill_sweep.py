@@ -29,9 +29,8 @@ from blackstart.practice.rack import record
 from blackstart.practice.replay.records import digest
 from tests.support.paths import ROOT
 from tests.support.rack import kill_at
-from tests.support.rack.drills import NO_GATE
 from tests.support.rack.command import rack
-from tests.support.rack.drills import INVENTORY
+from tests.support.rack.drills import INVENTORY, NO_GATE
 
 GRACE_S = 10.0
 UNIT_START_S = 15.0
