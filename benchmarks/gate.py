@@ -38,7 +38,7 @@ site: home
 domain: home.test
 hold: 3s
 settle: 3s
-ssh: {{user: root, key: "file:../id_ed25519", known_hosts: "file:../known_hosts"}}
+ssh: {{user: root, key: "file:~/id_ed25519", known_hosts: "file:~/known_hosts"}}
 nodes:
   home: {{address: {ADDRESS}, role: host, may_break: {{reboot: {{until: 2999-01-01}}}}}}
 """
