@@ -51,6 +51,9 @@ mkdir -p /etc/systemd/system/app.service.d
 printf '[Service]\\nTimeoutStartSec=infinity\\nExecStartPre=/bin/sleep {LATER_S}\\n' \\
     >/etc/systemd/system/app.service.d/late.conf
 """
+AGE_OUTAGES = """
+find /var/tmp/blackstart -name '*.outage' -exec sed -i 's/"age_s":[^,]*/"age_s":43200/' {} +
+"""
 KILL_PYTEST = """
 group=/sys/fs/cgroup$(systemctl show --property=ControlGroup --value blackstart-last.service)
 for process in $(cat "$group/cgroup.procs"); do
@@ -96,7 +99,8 @@ class Post:
         assert code == 0, said
 
     def schedule(self, name: str) -> None:
-        """A timer for one time, a few seconds from now."""
+        """A timer for one time, a few seconds from now and 12 hours after the last outage."""
+        assert self.host.run("post", AGE_OUTAGES, timeout_s=60).ok
         soon = datetime.now(UTC) + timedelta(seconds=10 * slowness())
         when = f"{soon:%Y-%m-%d %H:%M:%S} UTC"
         code, said = self.run(f"schedule add {name} --inventory site.yaml --on '{when}' -- {WORDS}")

@@ -573,7 +573,9 @@ class BriefProgressPrinter(DrillObserver):
         note = ProgressMessage.of(text)
         if note.kind is ProgressMessageKind.BLAST_RADIUS:
             self._write_timed(_describe_impact(note))
-        elif note.kind in _ALWAYS_SHOWN or note.data.get("is_unproven"):
+        elif note.data.get("is_unproven"):
+            self._write_timed(note.removeprefix(f"{note.data['guard']}: "))
+        elif note.kind in _ALWAYS_SHOWN:
             if (
                 note.kind is ProgressMessageKind.WAITING
             ):  # without the time left, which would go stale
