@@ -59,8 +59,8 @@ def blackstart(host, arguments):
     return host.ssh(f"cd /srv/site && {PYTHON} -m blackstart {arguments}", user="admin")
 
 
-def run_first_half(host):
-    result = blackstart(host, DRILL)
+def run_first_half(host, options=""):
+    result = blackstart(host, f"{DRILL} {options}")
     assert not result.ok
     assert "home reboots now" in result.output, result
     host.wait_until_off()
@@ -103,7 +103,9 @@ def test_service_that_does_not_start_fails_the_drill_by_name(host):
         "mkdir /run/notes; sed -i '/^ExecStart=/i ExecStartPre=/bin/ls /run/notes' "
         "/etc/systemd/system/notes.service; systemctl daemon-reload"
     ).check()
-    run_first_half(host)
+    refused = blackstart(host, DRILL)
+    assert (refused.exit_code, "notes.service would not start" in refused.output) == (3, True)
+    run_first_half(host, "--waive blockers=known")
     host.boot()
     wait_for_second_half(host)
 

@@ -59,6 +59,9 @@ def test_misconfigured_guests_make_verify_no_go_and_the_drill_fail(inventory, tm
     broken = {("guest_starts_with_its_node", "maas"), ("every_volume_is_on_its_store", "docker1")}
     assert (code, decided.decision) == (1, "no-go")
     assert broken <= decided.keys("fail")
+    (tmp_path / "refused").mkdir()
+    refused = DrillRoom(tmp_path / "refused", inventory, waivers=()).run("test_node_reboot", NODE)
+    assert (refused.exit_code, "guest_starts_with_its_node" in refused.terminal) == (3, True)
     told = DrillRoom(tmp_path, inventory).run("test_node_reboot", NODE)
     assert (told.exit_code, told.summary["verdict"]) == (1, "fail")
     lost = {it["path"] for it in told.summary["differences"] if it["after"] == "does not run"}
@@ -75,7 +78,7 @@ def test_verify_and_the_node_reboot_drill_pass_after_guest_autostart_and_disks_a
     code, decided = verify(inventory)
     assert (code, decided.decision) == (0, "go"), decided.told(decided.keys("unproven"))
     assert ("every_volume_is_on_its_store", "docker1") in decided.holding()
-    told = DrillRoom(tmp_path, inventory).run("test_node_reboot", NODE)
+    told = DrillRoom(tmp_path, inventory, waivers=()).run("test_node_reboot", NODE)
     assert (told.exit_code, told.summary["verdict"]) == (0, "pass")
 
 

@@ -98,6 +98,7 @@ class DrillRoom:
 
     directory: Path
     inventory: Path = INVENTORY
+    waivers: tuple[str, ...] = (NO_GATE,)
     _turns: Iterator[int] = field(default_factory=itertools.count)
 
     @property
@@ -109,7 +110,7 @@ class DrillRoom:
     def under_way(self, *chosen: str) -> Iterator[subprocess.Popen[bytes]]:
         """The chosen drill in a process group of its own; killed at the end."""
         words = [*chosen, "--inventory", str(self.inventory), "--arm", load(self.inventory).site]
-        words.append(NO_GATE)
+        words += self.waivers
         with (self.directory / "terminal").open("wb") as terminal:
             harness = subprocess.Popen(
                 [sys.executable, "-m", "pytest", *words, "--drills", str(self.drills), *VERBOSE],
@@ -132,7 +133,7 @@ class DrillRoom:
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site
         words = ["-k", f"{scenario}[{node}]", "--inventory", str(self.inventory), "--arm", site]
-        words += ["--alluredir", str(results), "--drills", str(self.drills), NO_GATE, *VERBOSE]
+        words += ["--alluredir", str(results), "--drills", str(self.drills), *self.waivers, *VERBOSE]
         done = subprocess.run(
             [sys.executable, "-m", "pytest", str(Path("scenarios") / file), *words],
             cwd=ROOT,
