@@ -43,6 +43,7 @@ def test_inventory_service_with_both_host_and_guest_keys_is_rejected():
 def test_service_drills_run_on_a_host_without_guests_and_skipped_drills_say_why(tmp_path):
     chosen = "dns_restart or dhcp_restart or docker or full_disk or memory or guest_stop"
     chosen += " or maas_restart or image_sync or dhcp_away or nas_stops"
+    chosen += " or containers_lost or lease_renewal"
     ran = run(
         tmp_path,
         *("blackstart", "drill", "--simulated", f"--inventory={FILE}", "-k", chosen),

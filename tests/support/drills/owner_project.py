@@ -106,6 +106,7 @@ class OwnerProject:
         options = [f"--inventory={self.directory}/lab.yaml", f"--drills={self.drills}"]
         options += ["--arm=lab", f"--junitxml={junit}", "-pno:cacheprovider"]
         options += [f"--alluredir={self.results}", "--clean-alluredir"] if with_allure else []
+        options.append("--waive=blockers=the tests drill again after a failure")
         options += [] if publish else ["--no-report"]
         environment |= {
             "RUN": str(self._runs),

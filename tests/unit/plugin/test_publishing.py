@@ -134,7 +134,7 @@ def test_run_without_drills_publishes_nothing(tmp_path, arguments):
 @COMMANDS
 def test_failure_is_published_after_ctrl_c_in_a_later_drill(tmp_path, command):
     make_project(tmp_path)
-    ran = run(tmp_path, *command, "scenarios", "-k", "lost or interrupted")
+    ran = run(tmp_path, *command, "scenarios", "--waive=blockers=a", "-k", "lost or interrupted")
 
     assert ran.code == pytest.ExitCode.INTERRUPTED
     for page in ("status.html", "reports/html/index.html"):
