@@ -55,7 +55,8 @@ def test_assert(drill, shared, record_property):
     with outage(drill):
         drill.note(message("note"))
         logging.getLogger("shop").error("%s", message("log"))
-        print("password:", "zqprinted", message("print"))
+        print(message("print"))
+        print("password:", "zqprinted", flush=True)
         warnings.warn(message("warning"))
         record_property("property", message("property"))
         allure.dynamic.description(message("description"))
@@ -146,7 +147,7 @@ def assert_masked(outputs, secrets):
     parts = [part for secret in secrets for part in (secret[:7], secret[-7:])]
     leaks, missing = {}, {}
     for name, (output, sources) in outputs.items():
-        text = searchable(output).replace('"zqprinted", message', "")  # the scenario's source code
+        text = searchable(output).replace('"zqprinted", flush', "")  # the scenario's source code
         positions = (text.find(part) for part in parts if part in text)
         leaks[name] = [text[max(at - 60, 0) : at + 20] for at in positions]
         missing[name] = [source for source in sources if f"from-{source}" not in text]
