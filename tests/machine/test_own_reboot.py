@@ -59,8 +59,8 @@ def blackstart(host, arguments):
     return host.ssh(f"cd /srv/site && {PYTHON} -m blackstart {arguments}", user="admin")
 
 
-def run_first_half(host, options=""):
-    result = blackstart(host, f"{DRILL} {options}")
+def run_first_half(host):
+    result = blackstart(host, DRILL)
     assert not result.ok
     assert "home reboots now" in result.output, result
     host.wait_until_off()
@@ -103,15 +103,22 @@ def test_service_that_does_not_start_fails_the_drill_by_name(host):
         "mkdir /run/notes; sed -i '/^ExecStart=/i ExecStartPre=/bin/ls /run/notes' "
         "/etc/systemd/system/notes.service; systemctl daemon-reload"
     ).check()
-    refused = blackstart(host, DRILL)
-    assert (refused.exit_code, "notes.service would not start" in refused.output) == (3, True)
-    run_first_half(host, "--waive blockers=known")
+    run_first_half(host)
     host.boot()
     wait_for_second_half(host)
 
     attempt = read_only_attempt(host)
     assert attempt["verdict"] == "fail"
     assert "notes.service has failed" in attempt["reason"]
+
+
+def test_gate_refuses_a_reboot_after_which_a_service_would_not_start(host):
+    host.console("systemctl disable notes").check()
+
+    result = blackstart(host, DRILL)
+
+    assert (result.exit_code, "will not start at boot: notes" in result.output) == (3, True), result
+    assert host.console(LEFTOVERS).check() == ""
 
 
 def test_plain_pytest_runs_the_reboot_last_and_judges_a_suite_after_it(host):

@@ -29,5 +29,7 @@ def install_blackstart(host: DebianHost) -> None:
     for path in sorted({*python, *source} - {"/usr"}):
         target = f"/run/host/root{path}"
         host.run_program("mount", "--mkdir", "--bind", "-o", "ro", path, target).check()
+        # Without an entry, the checks would predict that a reboot loses the mount.
+        host.console(f"echo '{path} {path} none bind,ro,nofail 0 0' >>/etc/fstab").check()
     host.reboot()
     host.console(_SETUP).check()
