@@ -337,7 +337,6 @@ class DrillPreflight(DrillComponent):
         is_armed = options.armed == self.site.inventory.site
         if options.gate is None or not (is_armed or options.plan_only):
             return GateResult()
-        self.log.waiting("checking what the fault takes down")
         result = options.gate(drill.plans, self._read_baselines)
         guard = NoKnownBlockerGuard().name
         is_waived = guard in options.waive

@@ -627,6 +627,7 @@ class FaultPlanPrinter(DrillObserver):
         """Write the faults that are planned."""
         if phase == "guard":
             self.write(format_line("fault", detail))
+            self.status(PHASES[phase].format(detail))
 
     def note(self, text: str) -> None:
         """Write a detail of the plan; refusals and the forecast follow at the end."""

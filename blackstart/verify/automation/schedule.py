@@ -74,7 +74,7 @@ class DrillSchedule(BaseModel):
         calendar: A calendar expression of systemd.time(7).
         command: The command that runs the drills. Only ``rehearse`` is stored.
         words: Further arguments for that command.
-        refuses_blockers: Whether a known NO-GO refuses the drill; older schedules only warn.
+        refuses_blockers: Whether an open critical finding refuses a rehearsal too.
     """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
