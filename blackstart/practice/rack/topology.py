@@ -46,6 +46,7 @@ class RackGuest:
     - ``order``, ``up_delay_s``: as in Proxmox VE's ``startup`` property.
     - ``static``: its address is in its own configuration rather than from DHCP.
     - ``store``: whether its disk is on its own machine or on the NAS.
+    - ``balloon_mib``: the minimum memory of a virtual machine, if its node cannot spare all of it.
     """
 
     vmid: int
@@ -60,6 +61,7 @@ class RackGuest:
     up_delay_s: int = 0
     static: bool = False
     store: Store = "local"
+    balloon_mib: int | None = None
 
     @property
     def uses_efi(self) -> bool:
@@ -201,7 +203,9 @@ DEMO = replace(
         replace(PVE.machine("nas1"), memory_mib=384, cpus=1, translation_cache_mib=320),
     ),
     guests=tuple(
-        replace(guest, up_delay_s=0) for guest in PVE.guests if guest.role in ("maas", "docker")
+        replace(guest, up_delay_s=0, balloon_mib=guest.memory_mib // 2)
+        for guest in PVE.guests
+        if guest.role in ("maas", "docker")
     ),
     ups=None,
     has_node_exporter=False,

@@ -67,6 +67,7 @@ def _qemu_options(topology: RackTopology, guest: RackGuest) -> dict[str, str]:
         address = f"{guest.address}/{topology.network.prefixlen},gw={topology.controller}"
     return _startup_options(guest) | {
         "agent": "1",
+        **({"balloon": str(guest.balloon_mib)} if guest.balloon_mib else {}),
         "bios": "ovmf",
         "boot": "order=scsi0",
         "efidisk0": f"{volumes.firmware_volume(guest)},efitype=4m,size=528K",
