@@ -133,7 +133,8 @@ class DrillRoom:
         before = set(self.drills.glob("*/summary.json"))
         site = load(self.inventory).site
         words = ["-k", f"{scenario}[{node}]", "--inventory", str(self.inventory), "--arm", site]
-        words += ["--alluredir", str(results), "--drills", str(self.drills), *self.waivers, *VERBOSE]
+        words += ["--alluredir", str(results), "--drills", str(self.drills), *VERBOSE]
+        words += self.waivers
         done = subprocess.run(
             [sys.executable, "-m", "pytest", str(Path("scenarios") / file), *words],
             cwd=ROOT,
