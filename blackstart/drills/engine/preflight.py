@@ -301,8 +301,6 @@ class DrillPreflight(DrillComponent):
         drill.probes.start_if_only_pings()
         for measurement in self.measurements:
             measurement.before_baselines()
-        if self.site.inventory.canaries:  # they have started since the gate's read
-            self._baselines_at = None
         baselines = self._read_baselines()
         drill.before = with_undeclared_containers(self.site.inventory, drill.before, baselines)
         if drill.before.undeclared_containers:

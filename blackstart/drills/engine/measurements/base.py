@@ -49,7 +49,7 @@ class Measurement(DrillComponent):
         """Do the same after the guards have passed. ``--plan`` then skips to ``close``."""
 
     def before_baselines(self) -> None:
-        """Prepare, before the hosts' states are read."""
+        """Prepare, before the hosts' states are read, unless the gate has just read them."""
 
     def after_baselines(self) -> None:
         """Prepare, after the hosts' states are read and before the probes start."""
