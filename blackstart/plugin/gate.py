@@ -100,9 +100,16 @@ class DrillGate:
             if self.drills and (self.blocks_rehearsals or not kind_of(plan.fault).beside):
                 blockers += open_blockers(self.site, self.drills, plan, reported=failures)
         gaps = (gap for decision in decisions for gap in (*decision.unseen, *decision.unread))
+        # The checks are "not applicable" to a NAS without a login, so none of them names it.
+        unread_nodes = (
+            f"{node} has no login, so it is judged only by its probes and clients"
+            for plan in plans
+            for node in plan.nodes_down
+            if decisions and self.site.inventory.ssh_of(node) is None
+        )
         return GateResult(
             [*dict.fromkeys(blockers)],
-            [*dict.fromkeys(map(describe_problem, gaps))],
+            [*dict.fromkeys((*unread_nodes, *map(describe_problem, gaps)))],
             max((decision.good for decision in decisions), default=0),
         )
 

@@ -141,6 +141,7 @@ def test_unproven_check_is_a_named_gap(site_with):
 def test_node_without_a_login_is_a_gap(site_with):
     result = run_gate(site_with("nas-without-a-login"), reboot("nas"))
     assert result.blockers == []
+    assert any("nas has no login" in gap for gap in result.gaps), result.gaps
 
 
 @pytest.mark.parametrize("plan", [reboot(), restart("nginx.service")], ids=["reboot", "restart"])

@@ -19,8 +19,8 @@ def matches_compose_project(
     compared with the container's Compose labels. If the labels have no file path, only the project
     name is compared, which defaults to the name of the directory.
     """
-    given = {name.strip("\"'") for name in names}
-    if item.project in given:
+    project_names = {name.strip("\"'") for name in names}
+    if item.project in project_names:
         return bool(item.project)
     words = [path.strip("\"'") for path in paths]
     whole = {
@@ -35,7 +35,7 @@ def matches_compose_project(
         return bool(whole & {*files, *map(posixpath.dirname, files)})
     homes = {posixpath.dirname(path) if _is_compose_file(path) else path for path in whole}
     defaults = {re.sub("[^-_a-z0-9]", "", posixpath.basename(home).lower()) for home in homes}
-    return not given and item.project in defaults - {""}
+    return not project_names and item.project in defaults - {""}
 
 
 def _is_compose_file(path: str) -> bool:

@@ -86,11 +86,11 @@ def require_snapshots(
     site: SiteDrivers, only: Collection[str] = ALL, *, for_checks: bool = False
 ) -> Mapping[str, Any]:
     """Take the requested snapshots of a site. Raises ``Unproven`` if a whole one fails."""
-    found = take_snapshots(site, only, for_checks=for_checks)
-    for answer in found.values():
+    snapshots = take_snapshots(site, only, for_checks=for_checks)
+    for answer in snapshots.values():
         if isinstance(answer, DriverError):
             raise Unproven(f"the site could not be inspected: {answer}")
-    return found
+    return snapshots
 
 
 def find_silent_endpoints(greetings: Mapping[str, Look]) -> Mapping[str, DriverError]:

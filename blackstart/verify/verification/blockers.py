@@ -59,15 +59,17 @@ def drill_blockers(
     ]
     of_drills = [finding for finding, _ in tracked if finding.source != VERIFY]
     untracked = [own for own in blocking.values() if all(own is not pair[1] for pair in tracked)]
-    described = [
-        *((_of_drill(status, item, of_drills), own) for item, own in tracked if item in of_drills),
-        *((_of_verify(status, own, item), own) for item, own in tracked if item.source == VERIFY),
-        *((_of_verify(status, own, None), own) for own in untracked),
+    blockers = [
+        replace(_of_drill(status, finding, of_drills), fix=result.fix)
+        for finding, result in tracked
+        if finding.source != VERIFY
     ]
-    return [
-        *(replace(blocker, fix=result.fix) for blocker, result in described),
-        *(DrillBlocker(error, error) for error in status.errors),
-    ]
+    blockers += (
+        replace(_of_verify(status, result, finding), fix=result.fix)
+        for finding, result in (*tracked, *((None, result) for result in untracked))
+        if finding is None or finding.source == VERIFY
+    )
+    return [*blockers, *(DrillBlocker(error, error) for error in status.errors)]
 
 
 def _key(finding: TrackedFinding) -> str:
