@@ -1,7 +1,5 @@
 """Load blackstart's plugin if this checkout is not installed."""
 
-from __future__ import annotations
-
 import importlib.metadata
 
 INSTALLED = any(

@@ -6,8 +6,6 @@ Run it as root. It needs the reboot test suite, which is not part of this reposi
 and ``clients.py``, which boot a Debian 12 server in systemd-nspawn, beside the directory of cases.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

@@ -7,8 +7,6 @@ name servers, a DHCP server, and a service on each guest. ``exponent``: time gro
 of guests to this power, between two sizes.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 from math import log

@@ -5,8 +5,6 @@ adds a service with 10,000 connections and 2 GB of journal, and finally deletes 
 It reports wall time, and the processor time of the read's commands on the host.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -5,8 +5,6 @@ then drops all DNS queries that leave the host. It undoes both. Each network nee
 resolver gets five a second, so the containers are measured on few networks and on more.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

@@ -4,8 +4,6 @@ A third of the containers run a daemon with a configuration test. Each run is a 
 starts without a stored state. Like ``after_reboot``, it needs root and the reboot test suite.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

@@ -3,8 +3,6 @@
 It prints its own port, and ends when its standard input is closed.
 """
 
-from __future__ import annotations
-
 import queue
 import socket
 import sys

@@ -9,8 +9,6 @@ that are wider than two sampling periods and the lateness of the questions aroun
 are written as JSON.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -7,8 +7,6 @@
 repository in which it starts. Run both on an idle computer, one after the other.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -14,8 +14,6 @@ bound, as the goal is for the median width. The results are written as JSON and 
 ``benchmarks/README.md``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

@@ -1,7 +1,5 @@
 """The drills of ``forecast.py``: quick ones, each of which takes something down."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

@@ -5,8 +5,6 @@ containers that each run a web server, and removes them afterwards. The alternat
 read with one container at a time.
 """
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from statistics import median

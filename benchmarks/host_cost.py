@@ -5,8 +5,6 @@ depend on this computer's load. Use an otherwise idle host with a root login and
 The inventory is copied, so the paths in it must be absolute.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

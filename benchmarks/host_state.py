@@ -5,8 +5,6 @@ to it, and removes them afterwards. The alternative is a script that runs one co
 HTTP answer and directory, over the same ssh connection.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import time

@@ -4,8 +4,6 @@ It needs ``kubectl``, ``kube-apiserver`` and ``etcd`` on ``PATH``. There is no k
 is that of the probe, the choice of requests and the comparison, without the containers' own reads.
 """
 
-from __future__ import annotations
-
 import json
 import ssl
 import sys

@@ -5,8 +5,6 @@ that hang accept connections and never answer. The process ends with all that it
 the benchmark does, however that ends: it reads a pipe that only the benchmark has open.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import pwd

@@ -3,8 +3,6 @@
 It needs root, and Debian's Prometheus: ``python -m tests.programs --also prometheus``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

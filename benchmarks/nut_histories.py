@@ -6,8 +6,6 @@ twelve run at once and take two minutes. The result depends on the computer keep
 fast tests compare ``play`` with the courses that ``--record`` saves.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

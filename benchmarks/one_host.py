@@ -3,8 +3,6 @@
 It and the harness each have a network namespace, joined by a cable. Both end with the benchmark.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -11,8 +11,6 @@ The alternative restarts the same service, in turns with our drill: a test writt
 fabric and tenacity, which has no guard, no undo and no evidence. Both are timed as whole commands.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -4,8 +4,6 @@ It counts the processor time of the thread that runs the event loop, and the tim
 has nothing to do. So a busy computer measures the lateness that a core of its own would give.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import selectors

@@ -1,7 +1,5 @@
 """Generate ``docs/reference/speed.md`` and ``benchmarks/README.md`` from the stored results."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -8,8 +8,6 @@ runner on a clock that stands still while other programs have the processor. The
 as JSON.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """Where a command spends its processor time, sampled by py-spy (``pip install py-spy``)."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

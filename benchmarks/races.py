@@ -4,8 +4,6 @@ The planner runs on generated hosts. With ``--inventory``, the command also runs
 site's only host. Its first boots are exactly those of a plain twin, so one run gives both times.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

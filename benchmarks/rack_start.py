@@ -6,8 +6,6 @@ Beside another commit both start in turn on the same computer, and the ratio is 
 results are written as JSON and as the page ``benchmarks/README.md``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

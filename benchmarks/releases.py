@@ -8,8 +8,6 @@ which injects its real fault in every round. The installations take turns, after
 that fills the caches.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """Store the result of a benchmark, and print how it differs from the previous run."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

@@ -5,8 +5,6 @@ ordinary sshd on loopback stands for its hypervisor. A boot ends when the guest'
 connection.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import subprocess

@@ -6,8 +6,6 @@ Each figure is processor time as a share of the other command's. Both take turns
 computer slows both. The results are written as JSON and as ``benchmarks/README.md``.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

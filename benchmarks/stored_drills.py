@@ -8,8 +8,6 @@ The first run of each command is reported separately: it adds them to the record
 pages, as the drills themselves would have done.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

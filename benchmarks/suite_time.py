@@ -7,8 +7,6 @@
 versions back to back on an idle computer.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

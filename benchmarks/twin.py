@@ -7,8 +7,6 @@ systemd has started everything.
 The whole of ``verify --twin`` is timed against the running demo host. Its floor is two local boots.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -9,8 +9,6 @@ busy computer slows both. pytest-testinfra asks the same questions one by one, o
 so do the facts of pyinfra, if its command is found: it needs an environment of its own.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -9,8 +9,6 @@ The CPU time includes all child processes, but not the hosts' own work. Two alte
 same rounds: ``pytest checks``, and the hosts' script over a plain ``ssh HOST sh``.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

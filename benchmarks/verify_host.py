@@ -8,8 +8,6 @@ record of the host, which an unmeasured round creates. In each round, both run a
 one CPU, so that other load slows both alike.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

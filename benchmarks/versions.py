@@ -1,7 +1,5 @@
 """Run a benchmark that measures one command, in this version or in an earlier one."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Callable, Sequence

@@ -7,8 +7,6 @@ processors limit what more workers gain. The results are written as JSON and as
 ``benchmarks/README.md``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -3,8 +3,6 @@
 It needs root.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

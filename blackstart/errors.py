@@ -20,8 +20,6 @@ BlackstartError
  +- JournalError            exit 3: a journal cannot be read or written
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

@@ -14,8 +14,6 @@ the command's round trip. While no fault is active, ``blackstart halt`` takes ef
 current read, which the factor can prolong.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -5,8 +5,6 @@
 ``blackstart.runtime.redaction``, which removes it from output.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from contextlib import suppress

@@ -4,8 +4,6 @@ Reads ``sshd -T``, the login's key files, the live firewall rules and WireGuard 
 nftables, ufw, iptables and WireGuard files that are loaded at boot.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, HostBootView, Unproven

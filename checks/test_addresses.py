@@ -3,8 +3,6 @@
 For the full table, run ``blackstart addresses --inventory FILE``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect_no_address_findings

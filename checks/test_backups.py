@@ -4,8 +4,6 @@ Reads ``cluster/backup`` and each storage's ``content`` from the API, and the ar
 ``/etc/pve`` over ssh on the host that stores it.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

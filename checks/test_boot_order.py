@@ -1,7 +1,5 @@
 """Check the boot graph for circular dependencies after a power cut (docs/how-to/forecast.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import FindingRootCause, expect

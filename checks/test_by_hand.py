@@ -4,8 +4,6 @@ Reads /var/lib/systemd/linger, users' cgroups, iSCSI records and sessions, ``zfs
 ``ip route``, ``ip rule``, the firewall, and files and scripts in /etc.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

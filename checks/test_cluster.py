@@ -4,8 +4,6 @@ Reads ``cluster/`` (status, config, ha, options, replication) and each node's ce
 services from the API, and each node's view of the cluster if ssh is available.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import pytest

@@ -3,8 +3,6 @@
 Reads every member's view of its clusters, such as etcd, Ceph, replicas and floating addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -3,8 +3,6 @@
 Reads /etc/modprobe.d, /sys/class, LXC configurations and ``docker inspect``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

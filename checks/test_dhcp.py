@@ -1,7 +1,5 @@
 """Check that the declared DHCP server offers addresses and DNS, and that no other server does."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, value_of

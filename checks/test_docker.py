@@ -5,8 +5,6 @@ Reads ``docker ps``, ``inspect``, ``info``, ``volume ls``, ``compose config`` an
 are then unproven, or do not apply if its service is masked or disabled.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 

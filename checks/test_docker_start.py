@@ -14,8 +14,6 @@ Any other ``ExecStartPre=``, or a custom unit before Docker, makes the result un
 container without a restart policy, the unit that starts it may wait instead.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -6,8 +6,6 @@ downloaded. Package lists are not refreshed. If they are missing or more than a 
 check is unproven.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import Counter

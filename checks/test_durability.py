@@ -3,8 +3,6 @@
 Reads /var/lib/nfs/etab, ``zfs list``, the mount table, and the definitions of the host's guests.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, value_of

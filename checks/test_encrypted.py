@@ -4,8 +4,6 @@ Reads /etc/crypttab, the volumes' headers, /sys/class/block, unit files, /etc/in
 /proc/cmdline.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, cite_lines, expect, value_of

@@ -4,8 +4,6 @@ Replays the ``nft``, ``iptables`` and ``ipset`` commands of the units that start
 empty network namespace. The host's own rules do not change, and no script is executed.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, HostBootView

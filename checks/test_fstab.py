@@ -5,8 +5,6 @@ network mount checks recommend ``_netdev,nofail,x-systemd.automount``: the boot 
 and the mount is retried on each access. Containers have no automount, so NFS gets ``bg`` there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 import pytest

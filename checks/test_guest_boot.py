@@ -6,8 +6,6 @@ Reads each guest's ``config``, ``pending`` and ``status/current`` from the API, 
 ``cluster/resources``, ``cluster/ha/status/current`` and ``capabilities/qemu/machines``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import expect, guest_facts, value_of

@@ -3,8 +3,6 @@
 Reads the guest's ``config`` from the API, and its node's interfaces over ssh.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, expect, value_of

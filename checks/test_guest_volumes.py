@@ -10,8 +10,6 @@ or with ``Datastore.Audit`` there and ``VM.Config.Disk`` on its guest. Seeing a 
 ``Datastore.AllocateSpace`` and ``VM.Backup``, and seeing a snippet ``Datastore.Allocate``.
 """
 
-from __future__ import annotations
-
 import re
 from posixpath import normpath
 

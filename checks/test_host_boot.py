@@ -5,8 +5,6 @@ grub.cfg, ``grub-probe``, the firmware's LoaderInfo, ``stat -f``, ``getent``, ``
 both copies of corosync.conf. From /etc/shadow it reads only whether root is locked.
 """
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
 

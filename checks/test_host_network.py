@@ -4,8 +4,6 @@ Reads the files of ifupdown, NetworkManager (including ``ifcfg-*``), systemd-net
 ``ip addr``, ``bridge vlan show``, and /etc/resolv.conf or the servers behind its stub resolver.
 """
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address, ip_network
 from pathlib import PurePosixPath

@@ -4,8 +4,6 @@ Reads /proc/mdstat, mdadm.conf, /etc/lvm, ``dmsetup status``, /sys/fs/btrfs, ``z
 /etc/exports, /etc/exports.d and /var/lib/nfs/etab.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from shlex import quote

@@ -9,8 +9,6 @@ WireGuard's ``PostUp``, keepalived's ``notify``, libvirt's hooks, and any script
 its path. Only names and paths leave the host.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

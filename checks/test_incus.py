@@ -5,8 +5,6 @@ not, with its profiles applied, as well as the storage pools, the networks and t
 devices. A stopped daemon is not queried, because a request would start it and its instances.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple

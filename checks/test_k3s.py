@@ -1,7 +1,5 @@
 """Check that all k3s nodes accept pods, and that each server has its declared address."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, k3s_facts, value_of

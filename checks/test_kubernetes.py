@@ -3,8 +3,6 @@
 Reads the cluster's objects with the node's own kubeconfig, and the files that its pods hold open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

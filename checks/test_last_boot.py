@@ -3,8 +3,6 @@
 Reads the journals of both boots, and /sys/fs/pstore.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, HostBootView

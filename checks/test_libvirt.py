@@ -6,8 +6,6 @@ qcow2 images, /sys, libvirt's hooks and logs, and ``bridge vlan show``. libvirt 
 before it has autostarted its guests, because a request to its socket would trigger that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

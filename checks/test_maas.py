@@ -1,7 +1,5 @@
 """Check that MAAS survives a reboot, and that it will not disturb a drill."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, maas_facts, value_of

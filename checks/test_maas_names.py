@@ -1,7 +1,5 @@
 """Check that MAAS's DNS server and MAAS's API agree about the site's names."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

@@ -4,8 +4,6 @@ Reads each node's ``status`` and the guests' configurations from the API, and ZF
 over ssh.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, value_of

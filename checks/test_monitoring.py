@@ -3,8 +3,6 @@
 Reads ``systemctl show``, lsblk and /proc/net/tcp.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, skip_if_container, value_of

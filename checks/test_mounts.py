@@ -4,8 +4,6 @@ Reads /proc/self/mounts, /etc/fstab, ``systemctl show`` and boot scripts, and pr
 ``stat -f`` and a ``find`` for one entry.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from shlex import quote

@@ -1,7 +1,5 @@
 """Check that every DNS server resolves the declared names, and that its clients resolve names."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

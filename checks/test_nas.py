@@ -1,7 +1,5 @@
 """Check a NAS without ssh access through the clients that mount its shares."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, Unproven, boot_facts, expect, value_of

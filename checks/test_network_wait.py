@@ -4,8 +4,6 @@ Reads ``systemctl show``, ``ip addr``, /etc/fstab, /etc/network/interfaces, sysc
 servers' configuration files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import ip_address
 

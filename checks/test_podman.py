@@ -3,8 +3,6 @@
 Reads ``podman inspect`` (as each user), tmpfiles.d and /var/lib/systemd/linger.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

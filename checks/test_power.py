@@ -3,8 +3,6 @@
 Reads Redfish (``Systems/ID``), IPMI (Get Chassis Status), and the settings of smart plugs.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

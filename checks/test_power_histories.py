@@ -4,8 +4,6 @@ The outcome is calculated from the hosts' timers, the battery, and each machine'
 These checks are warnings, because a UPS's figures are estimates and some cannot be read at all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """Check that redundant guests share no single point of failure (docs/how-to/forecast.md)."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, value_of

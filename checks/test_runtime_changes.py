@@ -5,8 +5,6 @@ files of services, the mounts and addresses of containers, udev's database, ``ss
 and boot scripts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import pytest

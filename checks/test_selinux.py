@@ -3,8 +3,6 @@
 Reads /etc/selinux/config and the SELinux labels of the services' programs.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import BootFactsByHost, boot_facts, expect, value_of

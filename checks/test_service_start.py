@@ -5,8 +5,6 @@ and ``systemd-analyze verify``. Command lines and environment variables stay on 
 runs the configuration tests of the daemons in containers.
 """
 
-from __future__ import annotations
-
 from shlex import quote
 
 import pytest

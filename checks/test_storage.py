@@ -7,8 +7,6 @@ out, ``cluster/resources`` shows which storage is down. That lags by five minute
 network storage is unproven.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -3,8 +3,6 @@
 Reads ``dpkg-query``, ``apt-cache policy`` and ``docker inspect``.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -4,8 +4,6 @@ Reads the NUT and apcupsd files, the shutdown hooks, ``upsc``, ``upscmd -l``, ``
 ``ethtool``. No command is sent to a UPS.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import (

@@ -1,7 +1,5 @@
 """Check that every machine could be inspected, and that each one is the intended machine."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Unproven, expect, value_of

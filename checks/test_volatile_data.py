@@ -4,8 +4,6 @@ Reads the directories and databases that each service uses, the times of the fil
 on tmpfs, and the mounts and units of containers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 
 import pytest

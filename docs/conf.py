@@ -4,8 +4,6 @@ The source directory is the repository's root, so links that leave ``docs/`` nee
 The pages are plain Markdown: the navigation is derived from the lists in the index pages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The mains fail and return: does the whole site come back, in time, with its storage last?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

@@ -1,7 +1,5 @@
 """A runaway job takes every processor of a node: is everything healthy once it has ended?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, load_cpu

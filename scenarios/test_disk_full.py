@@ -4,8 +4,6 @@ The drill runs on guests, and on nodes without guests. A full disk of a hypervis
 damage its guests.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, fill_disk

@@ -5,8 +5,6 @@ The data survived, but restart policies had no effect, and only applying the Com
 again helped. A site passes if it does that by itself when it starts.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, remove_compose_containers, stop_guest

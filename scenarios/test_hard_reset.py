@@ -1,7 +1,5 @@
 """A node stops without a shutdown, as in a kernel crash: does everything come back in time?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, hard_reset

@@ -4,8 +4,6 @@ In a real outage it did not. The kernel killed the MAAS guest, and with it DHCP 
 and after a manual start nothing showed what had happened.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

@@ -1,7 +1,5 @@
 """MAAS or a part of it is down for a while: what works without it, and do its clients recover?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

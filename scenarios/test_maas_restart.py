@@ -5,8 +5,6 @@ drills compare the address that each client would get, and make every guest that
 ``lease-renewal`` renew. ``blackstart addresses`` predicts which guests would change address.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

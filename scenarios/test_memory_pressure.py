@@ -7,8 +7,6 @@ On a host without guests the kernel kills a service or container, which must ret
 (docs/how-to/memory.md).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

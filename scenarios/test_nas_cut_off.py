@@ -3,8 +3,6 @@
 Only the client is changed, so this works for a NAS without a login, too.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, cut_off_from_nas, default_invariants

@@ -4,8 +4,6 @@ During the outage a hard mount hangs and a soft one fails; both are acceptable. 
 the clients' timeouts and a reboot of the NAS, as far as the consent allows.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

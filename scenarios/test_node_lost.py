@@ -4,8 +4,6 @@ The host keeps running. The drill only pretends that it is gone, and uses no bac
 hosts cannot read.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

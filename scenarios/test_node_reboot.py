@@ -1,7 +1,5 @@
 """A node goes down and comes back: do its guests and services, by themselves, in time?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, power_cut, reboot, renew_leases_from

@@ -3,8 +3,6 @@
 Each drill compares the site with its baseline during the cut (docs/how-to/internet.md).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

@@ -1,7 +1,5 @@
 """A backup is restored with your own command (restic, borg, a dump): is the result usable?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, FileRestoreMonitor, default_invariants, files_restored, restore_files

@@ -1,7 +1,5 @@
 """A node's uplink degrades for a while: is everything healthy once it is back to normal?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, lose_packets

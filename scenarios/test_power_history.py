@@ -4,8 +4,6 @@ These drills run only on the rack, whose UPS can be scripted. Budgets count from
 event.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

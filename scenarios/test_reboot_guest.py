@@ -1,7 +1,5 @@
 """A guest is rebooted through its hypervisor: does it come back by itself?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, reboot_guest, renew_leases_from

@@ -1,7 +1,5 @@
 """Guests are restored next to the running site: do the copies boot and provide their services?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

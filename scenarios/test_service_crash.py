@@ -1,7 +1,5 @@
 """A service crashes: does it come back by itself, and do its clients recover?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import DOCKER_UNITS, Drill, default_invariants, kill_service

@@ -4,8 +4,6 @@ Each drill is for targets that provide the service (``serving``); it is skipped 
 declares none. ``test_maas_restart.py`` covers the services of MAAS.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

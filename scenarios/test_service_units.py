@@ -3,8 +3,6 @@
 Each unit or container that ``units:`` allows in the consent gets a drill (docs/how-to/services.md).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, ServiceTarget, default_invariants, kill_unit, restart_unit, stop_unit

@@ -1,7 +1,5 @@
 """Pending upgrades are tried on restored copies of guests: do the copies work afterwards?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

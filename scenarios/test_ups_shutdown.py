@@ -1,7 +1,5 @@
 """The UPS orders a node to shut down: how long does that take, and does everything return?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, ups_shutdown

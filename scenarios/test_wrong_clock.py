@@ -1,7 +1,5 @@
 """A node's clock is wrong, as after a flat battery: does the site recover once it is right?"""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import Drill, default_invariants, step_clock

@@ -1,7 +1,5 @@
 """Isolate the tests from this computer's locks and open drills, and select and order them."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

@@ -8,8 +8,6 @@ Do not use it to test imports, signals, or variables that are read on import.
 ``tests/speed_patches.py`` has the measured saving, and the switch that turns the server off.
 """
 
-from __future__ import annotations
-
 import atexit
 import compileall
 import gc

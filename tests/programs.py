@@ -5,8 +5,6 @@ Nothing is installed and no service starts, so it needs no root. What is large c
 ``CI`` is set, as build servers do. With ``--require``, a program that stays missing is an error.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import platform

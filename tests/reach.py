@@ -4,8 +4,6 @@
 that its subprocesses use. Without that map, the search follows imports.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

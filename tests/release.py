@@ -4,8 +4,6 @@ The stages are the tox environments with the label ``release``. Their results an
 ``build/release/``, in one directory for each state of the source.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

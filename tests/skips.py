@@ -1,7 +1,5 @@
 """Summarise the skipped tests, and fail a run whose skips ``--allow-skips`` does not permit."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

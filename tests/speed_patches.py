@@ -12,8 +12,6 @@ machine, times the number of calls:
 - Skipping fsync saves 2.8 ms on each of at least 23,000 calls: 16 s in each of four workers, or 5%.
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import sys

@@ -8,8 +8,6 @@ or a further variant of an end-to-end test. Every test without a marker is a fas
 Importing all test files takes most of a minute, so their text is searched for the markers first.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Helpers for writing checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, NoReturn, TypeVar
 

@@ -4,8 +4,6 @@ A check ends at its first failure, so an accepted unit would otherwise hide ever
 check tests after it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Work out whether a host's address is already up when a unit starts at boot."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.checking import value_of

@@ -1,7 +1,5 @@
 """Helpers for the checks of clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 import pytest

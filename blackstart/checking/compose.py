@@ -1,7 +1,5 @@
 """Build the command that applies a Docker Compose project."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.hosts.container_commands import (

@@ -1,7 +1,5 @@
 """Find the configuration file behind a service's error, and return the fix for it."""
 
-from __future__ import annotations
-
 import re
 from shlex import quote
 

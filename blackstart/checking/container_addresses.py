@@ -1,7 +1,5 @@
 """Find what names a container by an address that its engine has chosen."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Select the containers whose configuration tests count, and build the fix for an error."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Find what depends on a directory at boot: containers, NFS exports, storage and other mounts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.checking import value_of

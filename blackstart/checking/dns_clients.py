@@ -1,7 +1,5 @@
 """Decide whether a host, its containers and its guests can resolve names."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Helpers for Docker checks: which containers start at boot, and what Docker waits for."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

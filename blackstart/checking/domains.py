@@ -3,8 +3,6 @@
 libvirt tries each start only once.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

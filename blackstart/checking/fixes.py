@@ -4,8 +4,6 @@ Write the commands for root. ``verify`` adds sudo for other logins. Only custom 
 the helpers that write files; built-in changes come from ``blackstart.model.repairs``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from shlex import join, quote
 

@@ -1,7 +1,5 @@
 """Helpers for checks of the boot graph."""
 
-from __future__ import annotations
-
 from blackstart.errors import Unproven
 from blackstart.model.outages.boot_graph import BootGraph
 from blackstart.model.results.cause import first_cause_if_all_known

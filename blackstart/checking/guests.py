@@ -1,7 +1,5 @@
 """Helpers for checks of Proxmox VE guests: their configuration, storage and backups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.checking import value_of

@@ -1,7 +1,5 @@
 """Helpers for the checks of a Proxmox VE cluster's quorum and of the guests that HA moves."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 

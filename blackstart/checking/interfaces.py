@@ -1,7 +1,5 @@
 """Suggest how to keep an interface, or an address that was added by hand, across a boot."""
 
-from __future__ import annotations
-
 from blackstart.checking.fixes import edit_file_command, with_shell_comment
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.network import InterfaceConfig

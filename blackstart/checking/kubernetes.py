@@ -4,8 +4,6 @@ Databases are recognised by the names of their processes. One that runs on Java 
 so its data outside a volume is only a warning.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping

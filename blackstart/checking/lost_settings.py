@@ -1,7 +1,5 @@
 """Find the settings that a boot changes, and the running services that depend on them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_network

@@ -1,7 +1,5 @@
 """Decide whether a boot starts the servers that were started by hand."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import starmap
 

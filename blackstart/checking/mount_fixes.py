@@ -1,7 +1,5 @@
 """Choose between a command and advice for the options of an fstab entry."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.checking import Unproven, value_of

@@ -4,8 +4,6 @@ systemd breaks a cycle by dropping the start job of one unit, not always the sam
 unit by hand does not trigger the cycle, so it can go unnoticed until the next boot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.checking import expect, value_of

@@ -1,7 +1,5 @@
 """Distribution-specific package and initrd commands, and the place of saved firewall rules."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.firewall.advice import save_chain_advice

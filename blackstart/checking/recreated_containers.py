@@ -1,7 +1,5 @@
 """Find the containers that a reboot replaces with new ones, and the databases that it deletes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.checking import value_of

@@ -1,7 +1,5 @@
 """Decide which of a host's ``UnsavedChange`` records the next boot undoes, and describe them."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatchcase

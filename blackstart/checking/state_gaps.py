@@ -1,7 +1,5 @@
 """Handle the host states that a check needs, and that were not read or only in part."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 

@@ -1,7 +1,5 @@
 """Find the unit files that systemd cannot read, because it loads them before it mounts anything."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

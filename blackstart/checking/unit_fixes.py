@@ -1,7 +1,5 @@
 """Choose between a command and advice for a unit that does not start at boot."""
 
-from __future__ import annotations
-
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.hosts.units import LoadedSystemdUnit, units_ordered_before
 from blackstart.model.repairs.units import (

@@ -1,7 +1,5 @@
 """Describe unsaved firewall rules and WireGuard peers, and how to save them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from shlex import quote
 

@@ -1,7 +1,5 @@
 """Predict whether paths in /run, /tmp and /dev/shm that services need are recreated at boot."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Distinguish a service's data from its scratch files, in directories that a boot empties."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

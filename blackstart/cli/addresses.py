@@ -1,7 +1,5 @@
 """``blackstart addresses``: compares each machine's address across all sources. Read-only."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``blackstart discover``: generates an inventory from APIs and hosts, which it only reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

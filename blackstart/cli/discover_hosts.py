@@ -1,7 +1,5 @@
 """Reads over ssh the hosts that ``discover`` and ``verify`` are given, directly or by Ansible."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack

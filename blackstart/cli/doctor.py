@@ -1,7 +1,5 @@
 """``blackstart doctor``: which endpoints of an inventory are reachable, and what is missing."""
 
-from __future__ import annotations
-
 import json
 import sys
 from datetime import UTC, datetime

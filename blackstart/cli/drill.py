@@ -1,7 +1,5 @@
 """``blackstart drill``: starts the rack if needed, runs drills through pytest, writes a report."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

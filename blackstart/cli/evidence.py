@@ -1,7 +1,5 @@
 """``blackstart evidence``: packs a drill into one file for an auditor, and checks such packs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

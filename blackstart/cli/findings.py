@@ -1,7 +1,5 @@
 """``blackstart findings``: list findings, and assign owners and due dates."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

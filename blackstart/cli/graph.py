@@ -1,7 +1,5 @@
 """``blackstart graph``: shows a site's boot dependencies after a cold start. Read-only."""
 
-from __future__ import annotations
-
 import json
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``blackstart history``: past drills, the status page and metrics. Read-only."""
 
-from __future__ import annotations
-
 import json
 import sys
 from datetime import UTC, datetime

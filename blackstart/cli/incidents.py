@@ -1,7 +1,5 @@
 """``blackstart incidents``: replays past outages on the rack, and scores their detection."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """``blackstart init``: creates a starter project."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """``blackstart inventory``: validates and edits an inventory, and sets the default site."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping

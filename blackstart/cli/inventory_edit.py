@@ -1,7 +1,5 @@
 """``blackstart inventory allow`` and ``sudo-password``: change one setting of one host."""
 
-from __future__ import annotations
-
 import fcntl
 import getpass
 import os

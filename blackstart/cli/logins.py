@@ -1,7 +1,5 @@
 """Combine the command line and the user's ssh config into the ``ssh:`` section for one host."""
 
-from __future__ import annotations
-
 import getpass
 import os
 from collections.abc import Mapping

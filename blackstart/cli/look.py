@@ -1,7 +1,5 @@
 """``blackstart look``: records an anonymised snapshot of a host for a bug report."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The entry point of the ``blackstart`` command."""
 
-from __future__ import annotations
-
 import gc
 import io
 import sys

@@ -1,7 +1,5 @@
 """``blackstart power``: predicts the effect of a power failure of any duration. Read-only."""
 
-from __future__ import annotations
-
 import json
 import sys
 from datetime import UTC, datetime

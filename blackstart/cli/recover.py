@@ -1,7 +1,5 @@
 """``blackstart recover``, ``halt`` and ``resume``: revert open faults, and stop drills."""
 
-from __future__ import annotations
-
 import signal
 import sys
 from collections.abc import Iterator

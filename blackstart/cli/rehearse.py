@@ -1,7 +1,5 @@
 """``blackstart rehearse``: plans and runs restores of backups beside the running site."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

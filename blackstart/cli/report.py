@@ -1,7 +1,5 @@
 """``blackstart report``: writes the report of drills and checks."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import nullcontext
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``blackstart schedule``: run drills unattended on systemd timers."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

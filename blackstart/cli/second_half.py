@@ -8,8 +8,6 @@ Only blackstart starts it: from the drill's unit, the next command, and the guar
 It is not armed, and cannot inject a fault.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

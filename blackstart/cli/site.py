@@ -1,7 +1,5 @@
 """Selects the site of a command, tells the user which one it is, and sets the default site."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -6,8 +6,6 @@ It prints a ``DrillPrecheckResult``. The ``TARGET`` hosts are those that the dri
 ``AGENT`` is the socket of the user's ssh agent, or empty.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

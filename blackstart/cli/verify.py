@@ -1,7 +1,5 @@
 """``blackstart verify`` and ``explain``: a read-only GO or NO-GO decision before maintenance."""
 
-from __future__ import annotations
-
 import shlex
 import sys
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The options of ``verify --twin`` that try a change."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

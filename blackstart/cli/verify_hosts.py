@@ -1,7 +1,5 @@
 """``blackstart verify HOST``: builds a temporary inventory for hosts on the command line."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

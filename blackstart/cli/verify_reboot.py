@@ -1,7 +1,5 @@
 """``blackstart verify --after``: waits for the rebooted nodes, their guests and neighbours."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import wait

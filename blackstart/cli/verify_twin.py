@@ -1,7 +1,5 @@
 """``blackstart verify --twin``: choose the hosts that get a twin, and where the twins run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 
 from blackstart.cli.twins.options import TwinOptions, take_twin_options, twin_options

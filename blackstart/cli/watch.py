@@ -1,7 +1,5 @@
 """``blackstart watch``: run ``verify`` every night, and notify when the result changes."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

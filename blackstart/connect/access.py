@@ -1,7 +1,5 @@
 """Turn the ``ssh:`` sections of an inventory into connections, and prompt for sudo passwords."""
 
-from __future__ import annotations
-
 import getpass
 import json
 import os

@@ -1,7 +1,5 @@
 """Build the requests that show whether a site's APIs have started."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import TYPE_CHECKING

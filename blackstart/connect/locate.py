@@ -3,8 +3,6 @@
 This is the only library module that imports the rack, and it does so only for a rack's inventory.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import TYPE_CHECKING
 

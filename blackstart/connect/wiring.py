@@ -5,8 +5,6 @@ during a drill.
 A driver that needs an HTTP or X.509 library is imported only for a site that uses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace

@@ -4,8 +4,6 @@ The host pings the declared address, and its neighbour table shows which NIC rep
 alone proves nothing: a stale entry stays for days after its machine has gone (arp(7)).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from itertools import pairwise

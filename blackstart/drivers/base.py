@@ -4,8 +4,6 @@ Tiny capability protocols are Jepsen's idea (``db.clj``); choosing among drivers
 comes from os-faults (``power_management.py``).
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager

@@ -3,8 +3,6 @@
 A connection has only a few sessions. Commands that hang on it would otherwise delay an undo.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

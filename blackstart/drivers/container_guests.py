@@ -1,7 +1,5 @@
 """Run the commands for container guests without a login through their nodes."""
 
-from __future__ import annotations
-
 from blackstart.drivers.base import CommandResult, CommandRunner
 from blackstart.drivers.guest_shell import GuestRunnerViaHypervisor
 from blackstart.errors import Rejected, Unreachable

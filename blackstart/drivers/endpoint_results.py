@@ -1,7 +1,5 @@
 """Build the result of an endpoint test for ``blackstart doctor``: a state and a fix."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.drivers.ssh.refusals import LoginRefused

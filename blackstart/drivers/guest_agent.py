@@ -1,7 +1,5 @@
 """Parse the addresses inside a guest, as QEMU's guest agent and LXC report them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any

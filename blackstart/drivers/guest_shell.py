@@ -3,8 +3,6 @@
 This needs no network and no login in the guest; a virtual machine needs its guest agent.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

@@ -8,8 +8,6 @@ Hosts are measured when blackstart connects, so one that becomes slow only durin
 ``BLACKSTART_SLOWNESS``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from functools import partial

@@ -11,8 +11,6 @@ HTTP libraries reject characters that are not allowed in a header (RFC 9110, 5.5
 whole header in the error. So secrets are validated before they go into a header.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """The interface of a hypervisor driver; ``blackstart.drivers.hypervisors`` lists the drivers."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack

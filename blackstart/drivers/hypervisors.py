@@ -1,7 +1,5 @@
 """The registry of hypervisor drivers, and one ``GuestControl`` for all hypervisors of a site."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drivers.agentless import AgentlessGuestControl

@@ -4,8 +4,6 @@ While a majority is up, any server can answer for the whole cluster. A server th
 starting, or has lost its datastore is therefore skipped.
 """
 
-from __future__ import annotations
-
 import ssl
 import threading
 import time

@@ -7,8 +7,6 @@ The fallback applies to hosts on the command line, jump hosts, and the ``https:/
 MAAS.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Sequence

@@ -7,8 +7,6 @@ Only the CA and the credentials are used. The servers' addresses come from the i
 ``insecure-skip-tls-verify``, ``proxy-url`` and ``tls-server-name`` are ignored.
 """
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64decode
 from collections.abc import Callable, Collection, Iterator, Mapping

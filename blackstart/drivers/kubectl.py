@@ -1,7 +1,5 @@
 """Find the admin kubeconfig and kubectl of a control plane node, for scripts that run on it."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced_seconds
 

@@ -1,7 +1,5 @@
 """Run commands on this machine itself, without ssh."""
 
-from __future__ import annotations
-
 import math
 import os
 import socket

@@ -1,7 +1,5 @@
 """Publish messages to an MQTT broker with paho-mqtt."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Send single forward and reverse DNS queries to a given server."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 

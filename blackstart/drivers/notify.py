@@ -5,8 +5,6 @@ Failed deliveries are returned, never raised, so that they cannot change the res
 A service with a size limit, such as SMS, gets only the start of a long message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Null drivers for a site whose inventory declares no hypervisor API."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.errors import Rejected

@@ -1,7 +1,5 @@
 """Read this computer's boot and clock, and refuse the features that need Linux on it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

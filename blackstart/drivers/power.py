@@ -1,7 +1,5 @@
 """Chooses the driver that controls a machine's power: Redfish, IPMI or a power switch."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Control the rack's emulated UPS through a host's BMC. No real UPS has this interface."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from pydantic import ValidationError

@@ -3,8 +3,6 @@
 An endpoint that hangs then costs its timeout only once, not in every snapshot of the site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 

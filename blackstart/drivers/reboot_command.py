@@ -1,7 +1,5 @@
 """Starts the owner's command that reboots a node, on this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.drivers.switches.program import LocalProgram

@@ -4,8 +4,6 @@ boots. Redirects are followed only within the BMC's origin, because every reques
 password.
 """
 
-from __future__ import annotations
-
 import time
 from base64 import b64encode
 from collections.abc import Callable, Mapping

@@ -8,8 +8,6 @@ The number of processes matters: starting one takes 50 ms on an emulated process
 that starts seventy causes enough load to hit its own timeouts.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import shlex

@@ -4,8 +4,6 @@ A password travels only on standard input. The root shell prints a marker before
 starts, so that a refusal by sudo is never mistaken for the command's own exit status.
 """
 
-from __future__ import annotations
-
 import enum
 import math
 import shlex

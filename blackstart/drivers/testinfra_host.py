@@ -3,8 +3,6 @@
 ``host.service("ssh").is_running`` then needs no second login. Only this file imports testinfra.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 from typing import Any, TypeAlias

@@ -1,7 +1,5 @@
 """The system clock, and polling with a timeout on any clock."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

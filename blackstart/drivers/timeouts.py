@@ -4,8 +4,6 @@ The threads are daemons on purpose: ``concurrent.futures`` joins its threads whe
 exits, so a single call stuck on a dead peer would keep a drill from ending.
 """
 
-from __future__ import annotations
-
 import queue
 import shlex
 import threading

@@ -5,8 +5,6 @@ address. So if verification fails, a second connection is made without verificat
 the certificate. Nothing is sent after its handshake.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -4,8 +4,6 @@ Only each host's ssh settings are read: from the host, or else from its groups, 
 deeply nested group wins, as in Ansible. ``group_vars/`` and ``host_vars/`` are not read.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

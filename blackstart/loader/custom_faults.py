@@ -3,8 +3,6 @@
 This happens before the inventory is validated, because its consents must name existing faults.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from functools import cache

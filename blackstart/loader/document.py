@@ -3,8 +3,6 @@
 The subset is one document, without tabs, and with limited nesting and alias expansion.
 """
 
-from __future__ import annotations
-
 import re
 from copy import deepcopy
 from dataclasses import dataclass, field

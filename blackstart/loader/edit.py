@@ -3,8 +3,6 @@
 A YAML library would reformat the document, so new text is inserted at the parser's positions.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

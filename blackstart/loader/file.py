@@ -1,7 +1,5 @@
 """Reads a user-written file up to a size limit, validates it, and reports problems by line."""
 
-from __future__ import annotations
-
 import json
 import stat
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Problems come from the YAML parser, the pydantic model and the cross-reference r
 YAML stops the validation early.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Turns pydantic's validation errors into messages of the form ``what is wrong; remedy``."""
 
-from __future__ import annotations
-
 import re
 import types
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Generates the inventory's JSON schema, which editors use for completion and validation."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

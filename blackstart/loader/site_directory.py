@@ -1,7 +1,5 @@
 """Find a site's results and own checks from its inventory, whatever the working directory."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Load the JSON files that blackstart keeps between runs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Every pytest run in the environment loads this module, so it defines no option, 
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import copy
 import os
 import sys

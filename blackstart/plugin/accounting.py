@@ -4,8 +4,6 @@ The expected checks come from their modules, not from pytest's collection. One c
 function was called here, or if blackstart itself skipped it. Any other is unproven.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from importlib import import_module
 from inspect import isfunction

@@ -1,7 +1,5 @@
 """Let allure-pytest write the results of real drills for the report, without ``--alluredir``."""
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from pathlib import Path

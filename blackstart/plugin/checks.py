@@ -1,7 +1,5 @@
 """Converts the result of each check, which is a pytest test, into a finding."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager

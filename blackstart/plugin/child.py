@@ -7,8 +7,6 @@ a ``secrets.py`` there would replace the standard library's.
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Collect the consents that the selected drills lack, to print one command for each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ pytest, and ``broken`` in Allure. To start quickly, this module and those that i
 imports only inside functions. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

@@ -1,7 +1,5 @@
 """Runs the shipped checks and scenarios together with the user's, so that none is hidden."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from functools import cached_property
 from importlib import import_module

@@ -1,7 +1,5 @@
 """Decide whether a pytest run uses blackstart, without importing any of the project's code."""
 
-from __future__ import annotations
-
 import ast
 import re
 import warnings

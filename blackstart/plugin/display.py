@@ -1,7 +1,5 @@
 """The terminal output of drills in a pytest run: labelled lines, and a live progress line."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -1,7 +1,5 @@
 """Forecasts the downtime of a drill from the facts that its guards have already read."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Repeats a drill's current step after a silence, where pytest owns the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path

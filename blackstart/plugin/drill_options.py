@@ -1,7 +1,5 @@
 """Build the options of a drill from pytest's command line and the test's marker."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

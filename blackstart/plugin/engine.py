@@ -5,8 +5,6 @@ several split the hosts. If a worker is lost, Dask repeats its tasks on another.
 resolves the inventory's references itself, so no secret is sent.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The fixtures that give checks their facts about the site, each read once per run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path

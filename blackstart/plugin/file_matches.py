@@ -1,7 +1,5 @@
 """Limit and name the drills that ``-k`` selects although their names do not match."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

@@ -3,8 +3,6 @@
 Only ``verify`` loads this plugin, with ``-p``. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial

@@ -4,8 +4,6 @@ The name appears in the history, in metric labels and in the IDs of findings. It
 name unless another test has that, and then its node ID. A test keeps the name that it has got.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tells a real drill what is known against its target, and ends a run that has left damage."""
 
-from __future__ import annotations
-
 import os
 import select
 import subprocess

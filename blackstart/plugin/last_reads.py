@@ -1,7 +1,5 @@
 """Share the last reads of one drill with the next drill of the session."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache

@@ -1,7 +1,5 @@
 """Find the refusals of a scenario's latest run that an outlook has not checked again."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from blackstart.drills.safety.guards.practised import journals_of_scenario

@@ -1,7 +1,5 @@
 """Warn about scenarios in which testinfra's ``host`` fixture defaults to this computer."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

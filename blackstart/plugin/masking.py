@@ -1,7 +1,5 @@
 """Mask the secrets in what pytest and its plugins report: failures, logs, JUnit XML and Allure."""
 
-from __future__ import annotations
-
 import logging
 import os
 from collections.abc import Generator

@@ -1,7 +1,5 @@
 """Ends a pytest run in which a scenario or check needs a site, but none is selected."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import suppress
 from typing import NoReturn

@@ -1,7 +1,5 @@
 """Record a scenario that ended before any fault, so that no view shows its earlier pass."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing, nullcontext
 

@@ -4,8 +4,6 @@ That happens before the checks, so that they do not read a host that is still st
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from functools import partial

@@ -4,8 +4,6 @@ No old fixture depends on its current name, because a project may have an unrela
 ``target_host`` or ``raw_facts``. A drill would then get the wrong target.
 """
 
-from __future__ import annotations
-
 import inspect
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Converts the outcomes of pytest into blackstart's exit codes."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Generator

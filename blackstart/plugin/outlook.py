@@ -8,8 +8,6 @@ routes, open findings, open faults and halts. The scenario files and ``conftest.
 imported, so the outlook cannot see a bug in a scenario, or a second fault that it injects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """pytest's part in a reboot of this machine: run that drill last, and end the run with it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path

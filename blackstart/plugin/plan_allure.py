@@ -1,7 +1,5 @@
 """Report a planned drill to Allure as skipped, although pytest counts its test as passed."""
 
-from __future__ import annotations
-
 import allure_commons
 import pytest
 from allure_commons.model2 import Status, StatusDetails, TestResult

@@ -1,7 +1,5 @@
 """End a planned test at an error after its block, which may only be due to the missing fault."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 import pytest

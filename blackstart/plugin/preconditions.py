@@ -4,8 +4,6 @@ That happens after the checks, so that the result is recent and their commands a
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial

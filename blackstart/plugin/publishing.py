@@ -1,7 +1,5 @@
 """Give a run of drills its log, Allure results, report, status page and notification."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Generator, Iterator

@@ -4,8 +4,6 @@ pytest has no public way to ask which definition of a fixture a test will get. I
 pytest changes the private one, a run ends at its start, before anything is armed.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Callable, Set
 from dataclasses import dataclass

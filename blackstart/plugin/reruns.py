@@ -1,7 +1,5 @@
 """Keep other plugins from rerunning a failed drill, which would hide it and repeat its fault."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 import pytest

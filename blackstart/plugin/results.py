@@ -5,8 +5,6 @@ did not use the fixture. The result of the last scenario that used it is correct
 except in the JUnit report.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Generator, Iterator
 from traceback import walk_tb

@@ -1,7 +1,5 @@
 """One run of a scenario: translates between pytest's reports and its ``ScenarioResult``."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Makes sure that a scenario passes only if its drill ran and passed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, suppress

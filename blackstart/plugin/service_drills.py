@@ -1,7 +1,5 @@
 """The fixture ``target_unit_or_container``: one drill for each service that ``units:`` allows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The test IDs of service drills, and whether the command line could select them."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Read the services of a site during collection, when the ``site`` fixture does not exist yet."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Collection, Mapping
 from contextlib import suppress

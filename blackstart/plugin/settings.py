@@ -1,7 +1,5 @@
 """``--set NAME=VALUE`` and the marker's ``duration=``: the parameters of a run's faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Literal
 

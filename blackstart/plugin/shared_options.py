@@ -1,7 +1,5 @@
 """Resolve the option names that blackstart and testinfra share with pytest-ansible."""
 
-from __future__ import annotations
-
 from functools import partial
 from importlib.util import find_spec
 from typing import Any

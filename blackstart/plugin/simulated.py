@@ -3,8 +3,6 @@
 No socket is opened, no secret is resolved, and this computer's drill locks are not used.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import time

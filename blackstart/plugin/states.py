@@ -4,8 +4,6 @@ Only ``verify`` loads this plugin, with ``-p``, before and after an upgrade.
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Select the testinfra suites of a drill, from ``--testinfra`` and from its marker."""
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Print the summary after a run of drills: each skip or error reason once, and result counts."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Selects the targets of scenarios and checks from the inventory."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ cost of a check. The findings and their order stay the same. Each target keeps i
 user's hook, an unknown plugin or an option such as ``-k`` depends on individual items.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext

@@ -4,8 +4,6 @@ The pytest process that the user starts becomes the reader process, and starts p
 sandbox (see ``blackstart.copies.twin.site``). Only that second process collects and runs tests.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The pytest plugin of the drill process: boots the twins before the first drill, and reports."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace

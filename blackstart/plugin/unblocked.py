@@ -4,8 +4,6 @@ A write to such a terminal blocks until its user resumes it (termios(3): ``IXON`
 printed by itself would meanwhile neither end its fault nor notice ``blackstart halt``.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Make a simulated test unproven, for one reason, if it sends a command that is not modelled."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Say that a user's code has run in a plan or a simulation, and list a plan's commands."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ passes on the services that changed after they started.
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Generator, Mapping
 from contextlib import suppress

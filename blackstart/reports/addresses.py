@@ -3,8 +3,6 @@
 Each machine and finding is one line, so the output works with ``grep`` and without colour.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 The rows are data. The terminal, the report's pages and Allure only lay them out.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Shorten the reason for a verdict without losing its cause."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.results.reasons import with_plain_name

@@ -1,7 +1,5 @@
 """Shorten the verdict of ``verify --after``, without omitting a blocker or a warning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import dropwhile
 

@@ -1,7 +1,5 @@
 """Readable titles for scenarios, faults and operations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 SCENARIOS: Mapping[str, str] = {

@@ -5,8 +5,6 @@ expected downtime, what could not be read, what is new, and the next command. Ea
 has one labelled line, so the output can be searched with ``grep`` and read without colour.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

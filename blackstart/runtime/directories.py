@@ -4,8 +4,6 @@ The default site belongs to the working directory, so it never affects a command
 somewhere else. Results and checks belong to the site; see ``loader.site_directory``.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

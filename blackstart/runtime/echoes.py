@@ -5,8 +5,6 @@ where the parser expected something else. So the rules list what may stay instea
 program's own wording, paths, short numbers and addresses, and what the message calls a name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Describe a failed command for an error message."""
 
-from __future__ import annotations
-
 from blackstart.runtime.redaction import mask_output
 
 MAX_CHARACTERS = 1000

@@ -4,8 +4,6 @@ No command installs blackstart by name alone, because a package registry may hav
 code under that name. For another computer, the URL that this copy came from is used.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

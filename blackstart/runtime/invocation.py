@@ -5,8 +5,6 @@ the command applies to the same site from any directory, and the program's full 
 would not find ``blackstart``.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

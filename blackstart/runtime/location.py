@@ -4,8 +4,6 @@ A user's site is reached directly from this computer. The rack is in a separate 
 so it has its own subclass of ``SiteAccessLocation``.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

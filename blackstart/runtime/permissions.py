@@ -3,8 +3,6 @@
 A file that root writes gets the owner of its directory or, if that is root, the user who ran sudo.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 import stat

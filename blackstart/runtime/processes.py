@@ -4,8 +4,6 @@ Imports take most of a command's CPU time, and a new interpreter would repeat th
 modules and their validators. It is still a separate process, which can be signalled and killed.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

@@ -11,8 +11,6 @@ They would damage other text, so the code that reads those applies them. A sente
 line gets it from ``quote_log``, so that notifications can leave it out.
 """
 
-from __future__ import annotations
-
 import html
 import json
 import re

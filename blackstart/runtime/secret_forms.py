@@ -5,8 +5,6 @@ So each rule needs a context that marks a secret, and keeps quotes, references a
 Where the end of a password is ambiguous, they mask too much.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

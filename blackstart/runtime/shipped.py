@@ -3,8 +3,6 @@
 In a source checkout they are at the top level, and the package has symbolic links to them.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

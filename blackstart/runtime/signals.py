@@ -6,8 +6,6 @@ children, systemd signals every process of a service, and commands forward the s
 receive.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

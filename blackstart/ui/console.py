@@ -1,7 +1,5 @@
 """The rich console for all styled output."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import IO
 

@@ -1,7 +1,5 @@
 """Progress lines for logs and pipes, during steps that print nothing themselves."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Writes the output of commands: files, JSON for programs, and lines for people."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

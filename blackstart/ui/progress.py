@@ -1,7 +1,5 @@
 """Shows on standard error what a long child process is doing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress

@@ -1,7 +1,5 @@
 """A progress line at the bottom of a terminal, with permanent lines scrolling above it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

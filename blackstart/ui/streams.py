@@ -4,8 +4,6 @@ Every command and every pytest run on a site writes through ``SanitizedTextStrea
 uses ``EscapingConsole``, which escapes the text and then adds its own sequences.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable, Iterable

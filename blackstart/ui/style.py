@@ -1,7 +1,5 @@
 """The style of all pictures: one palette, legible without colour, reproducible files."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from io import BytesIO
 from pathlib import Path

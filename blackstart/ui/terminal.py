@@ -3,8 +3,6 @@
 A file or pipe gets one unwrapped line for each entry, so that ``grep`` finds all of it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

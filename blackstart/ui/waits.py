@@ -1,7 +1,5 @@
 """Prints on standard error what a command waits for, so that no wait is silent for long."""
 
-from __future__ import annotations
-
 import termios
 import time
 from collections.abc import Callable, Iterator

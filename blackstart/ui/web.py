@@ -5,8 +5,6 @@ that. They are built as element trees, so text from a site is always escaped. Ev
 a word, so none depends on its colour. On a narrow screen, each row of a wide table becomes a block.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple

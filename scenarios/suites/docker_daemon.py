@@ -1,7 +1,5 @@
 """A testinfra suite for the drills that restart Docker: the daemon runs, and its API responds."""
 
-from __future__ import annotations
-
 from testinfra.host import Host
 
 from blackstart import DOCKER_UNITS

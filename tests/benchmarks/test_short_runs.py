@@ -1,7 +1,5 @@
 """Run each benchmark once, with few rounds and without storing its result. Needs root."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

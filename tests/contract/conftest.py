@@ -1,7 +1,5 @@
 """A Proxmox VE stand-in on loopback, on its own or as a cluster of two."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Real etcd members on loopback, each of which is read as if it were alone on its machine."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """OpenIPMI's emulator of a management controller, on loopback, with a machine made of files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -5,8 +5,6 @@ With the programs of ``k3s_apiserver`` on PATH, and ``k8s/crds.yaml`` of longhor
     python -m tests.contract.record_longhorn CRDS
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

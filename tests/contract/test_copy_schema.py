@@ -1,7 +1,5 @@
 """Every option in the vendor's schema is kept in a copy, changed, or taken out on purpose."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """etcd's section and parser against real members; CONTRIBUTING.md says how to install etcd."""
 
-from __future__ import annotations
-
 import shutil
 import signal
 import time

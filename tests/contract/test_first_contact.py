@@ -2,8 +2,6 @@
 the vendor's schema has.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator

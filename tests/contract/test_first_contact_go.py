@@ -4,8 +4,6 @@ The site is Proxmox VE with a NAS, without MAAS and without a management control
 does not show, its owner declares as the output says.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import subprocess

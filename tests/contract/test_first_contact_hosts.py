@@ -1,7 +1,5 @@
 """From ``blackstart discover`` to the plan of a reboot drill, on two plain hosts without an API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

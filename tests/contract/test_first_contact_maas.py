@@ -1,7 +1,5 @@
 """discover and doctor at a MAAS as recorded: what it reserves is used, and all is GET."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Options of qm, pct, pvesm, ha-manager, vzdump and pvesh are those of the API cal
 is a command of the shell alone stands in ``SHELL_ALONE``, as its manual page has it.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``verify`` of a cluster of which one node is away: one cause, with everything behind it."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A machine's serial console during a drill, from OpenIPMI's emulator of its controller."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

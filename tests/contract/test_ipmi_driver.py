@@ -1,7 +1,5 @@
 """Our IPMI driver against OpenIPMI's emulator of a management controller."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass

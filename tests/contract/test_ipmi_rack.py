@@ -1,7 +1,5 @@
 """The rack's own management controllers, asked over IPMI by our driver."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import threading

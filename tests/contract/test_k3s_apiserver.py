@@ -3,8 +3,6 @@
 The responses are also compared with the constants and schemas that the rack's stand-in is held to.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The k3s stand-in to who asks: shapes, tokens, rights; by our driver and the API's own schema."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """A recorded MAAS 3.7.3 on a machine of its own, from ``discover`` to the address book."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Our MAAS driver against the recorded exchanges of a real MAAS 3.6, over TLS on loopback."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """MAAS refuses, is gone or is only half there: a clear reason each, and no secret in any."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

@@ -1,7 +1,5 @@
 """The product's driver and checks against the stand-in, in the state that the rack starts with."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

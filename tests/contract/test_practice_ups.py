@@ -1,7 +1,5 @@
 """Our driver against the rack's UPS, over real HTTPS."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.practice_ups import EmulatedUpsDriver

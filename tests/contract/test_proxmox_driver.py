@@ -1,7 +1,5 @@
 """Our Proxmox driver against the stand-in on loopback: one's answers are the other's food."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """One grant is enough: the printed line, typed into bash, held against the vendor's schema."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A look at a large site with a dead node and a dead NAS: what can be known is known in time."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Any

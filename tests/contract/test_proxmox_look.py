@@ -1,7 +1,5 @@
 """The checks' look at a cluster, against the stand-in: what it asks, and what it may believe."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a backup says of its guest: our driver asks the stand-in, which reads an archive."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

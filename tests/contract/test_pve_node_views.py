@@ -1,7 +1,5 @@
 """What the stand-in tells of its node: certificates, units, clock, votes, who may see what."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

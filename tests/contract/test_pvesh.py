@@ -3,8 +3,6 @@
 The errors in ``ERRORS`` are as the pvesh of Proxmox VE 9.2 prints them.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

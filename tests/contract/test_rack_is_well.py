@@ -4,8 +4,6 @@ One node of the two, on loopback; what takes real machines (mounts, clocks, the 
 guests) is the live rack's to show.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

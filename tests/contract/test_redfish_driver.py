@@ -1,7 +1,5 @@
 """Our Redfish driver against the rack's own management controller, over real HTTPS."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``blackstart verify HOST``: one command, without an inventory, says whether a host comes back."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Record a reboot of a test host. The recording contains log lines, so use no private host."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from pathlib import Path

@@ -3,8 +3,6 @@
 The agent starts without ``site``, from source on its standard input. Its workers end by SIGKILL.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Combine the data of a run, and print the line coverage of each package."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from pathlib import Path

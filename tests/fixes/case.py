@@ -1,7 +1,5 @@
 """The rows of the tables. Scripts run in ``bash -e``, with the functions of ``runner.sh``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Run the real ``blackstart verify`` on the client, and read what it prints."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """Break a host, paste the fixes that blackstart prints, reboot, and report what went wrong."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import time

@@ -1,7 +1,5 @@
 """The Containerfile and the Compose file keep the promises of docs/how-to/install.md."""
 
-from __future__ import annotations
-
 import json
 import re
 

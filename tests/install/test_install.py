@@ -3,8 +3,6 @@
 They download packages, so they run only if ``BLACKSTART_TEST_INSTALL`` is set.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

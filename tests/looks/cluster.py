@@ -14,8 +14,6 @@ any other key   an answer of the Proxmox VE API, by path: entries that are other
 ==============  ==============================================================================
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from collections.abc import Iterator, Mapping

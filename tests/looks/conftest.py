@@ -1,7 +1,5 @@
 """``python -m pytest tests/looks --looks DIRECTORY``: further hosts, one file each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

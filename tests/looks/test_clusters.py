@@ -1,7 +1,5 @@
 """Clusters as people have them: each case names a check and what it must say."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

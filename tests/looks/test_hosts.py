@@ -1,7 +1,5 @@
 """Hosts as people have them: each case names a check and what it must say."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.checks.look_files import Look, _host

@@ -3,8 +3,6 @@
 Their trees are directories with this computer's ``/usr``, so they boot in a second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

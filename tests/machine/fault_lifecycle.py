@@ -1,7 +1,5 @@
 """Takes a fault through its steps on a machine with a real systemd, as a drill does."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import time

@@ -1,7 +1,5 @@
 """A guest without an agent, as the real kernel of its host sees it, in network namespaces."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Each command runs once, as a real process, against a host with a real systemd and sshd."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

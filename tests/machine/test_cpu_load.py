@@ -1,7 +1,5 @@
 """Processor load under a real systemd: one processor, for about a second."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

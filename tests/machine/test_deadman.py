@@ -1,7 +1,5 @@
 """The dead-man's whole life on a machine with a real systemd: armed, renewed, fired, gone."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A drill stops the VRRP master of two hosts that run a real keepalived. CI runs this."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

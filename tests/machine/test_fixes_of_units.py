@@ -1,7 +1,5 @@
 """What checks say of units and print as their fix, tried on a real systemd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

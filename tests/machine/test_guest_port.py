@@ -1,7 +1,5 @@
 """The rack's guests: a port gets its name once systemd-nspawn is done with it, in a real kernel."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

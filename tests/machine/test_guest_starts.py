@@ -1,7 +1,5 @@
 """Which starts of the rack's guests are repeated, on a hypervisor of the rack with real guests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Instances of a genuine Incus, as the checks and drills see and change them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The rules of ``internet-cut-off`` on a real kernel, with a mock internet in a namespace."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 

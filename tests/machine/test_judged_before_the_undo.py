@@ -1,7 +1,5 @@
 """What a stop or a kill leaves down is judged before the undo, under a real systemd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

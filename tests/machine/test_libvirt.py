@@ -1,7 +1,5 @@
 """Guests of a genuine libvirt, as the checks and drills see and change them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

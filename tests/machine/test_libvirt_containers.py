@@ -1,7 +1,5 @@
 """Containers of a genuine libvirt (``lxc:///system``), as checks and drills see them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A genuine libvirt refuses a start exactly where the checks say so, now and after a boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A drill's monitors against Debian's Prometheus and Alertmanager. CI runs this."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -4,8 +4,6 @@ The share is a stand-in, as few kernels of build machines have an NFS or SMB cli
 connects to the server's port, in another namespace.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """What Docker waits for at boot, as a real systemd tells it, and what the advised line changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A Debian host drills its own reboot, as an ordinary user with sudo and without ssh."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from datetime import date, timedelta

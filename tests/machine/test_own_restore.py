@@ -1,8 +1,6 @@
 """An owner's command restores files on a machine with a real systemd: what came of it, and that it
 cannot write over what is in use."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from dataclasses import replace

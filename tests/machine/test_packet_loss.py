@@ -1,7 +1,5 @@
 """Packet loss with a real kernel, nftables and tc, on a cable between two namespaces."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Past boots as a real systemd and journald write them, in a container that is started again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The undo steps of faults on a node, with a real systemd and a real network interface."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 The machine's image is this computer's root file system here.
 """
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Iterator

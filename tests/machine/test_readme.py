@@ -1,7 +1,5 @@
 """The commands of the README's "Use it on your site" lead to a schedule that will run."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor

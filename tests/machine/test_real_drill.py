@@ -1,7 +1,5 @@
 """``blackstart drill`` breaks a service over ssh, on a host with a real systemd. CI runs this."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A whole rehearsal on a hypervisor of the rack: its ``qm``, its guests, nftables and systemd."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

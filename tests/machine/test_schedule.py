@@ -1,7 +1,5 @@
 """A drill on a schedule, begun by the timer of a real systemd."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterator

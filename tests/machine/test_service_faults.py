@@ -1,7 +1,5 @@
 """Tests of the hold on a stopped unit, and of a snap's restart, under a real systemd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """A killed service under a real systemd: it comes back by itself, or the undo starts it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

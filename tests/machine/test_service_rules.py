@@ -3,8 +3,6 @@
 All services start healthy. Each then drifts in one way, and the host is read once.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

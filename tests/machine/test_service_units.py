@@ -1,7 +1,5 @@
 """The faults on one unit, and the reading of a host's services, under a real systemd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

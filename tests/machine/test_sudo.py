@@ -1,7 +1,5 @@
 """Logins that are not root, against a real sshd and a real sudo."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

@@ -1,7 +1,5 @@
 """The tutorial's commands work on a real host, and print the output that it shows."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

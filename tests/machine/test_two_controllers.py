@@ -1,7 +1,5 @@
 """Two controllers, each with its own HOME and state directory, drill one real host."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

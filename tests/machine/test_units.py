@@ -1,7 +1,5 @@
 """What stops with a unit, asked of a real systemd, and started again by the undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The machine stands for the copy. It has a /var of its own, and all that is installed lies there.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A package is upgraded by dpkg on a real systemd: what the state shows, and what `verify` says."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

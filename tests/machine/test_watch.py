@@ -1,7 +1,5 @@
 """The nightly watch on a real systemd, which it also verifies through a real sshd."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

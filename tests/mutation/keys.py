@@ -1,7 +1,5 @@
 """Draw mutants of the agent in which one dictionary key is misspelled."""
 
-from __future__ import annotations
-
 import ast
 import os
 import subprocess

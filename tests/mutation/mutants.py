@@ -1,7 +1,5 @@
 """Draw mutants in a seeded order, with the mutation operators of Cosmic Ray."""
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import re

@@ -4,8 +4,6 @@ Tests are collected once. Each mutant runs in a fork, against the tests that exe
 until one fails. A mutant exists only in that fork's memory, so no source file is changed.
 """
 
-from __future__ import annotations
-
 import gc
 import hashlib
 import json

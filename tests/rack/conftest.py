@@ -1,7 +1,5 @@
 """Start the rack for each file of tests, and select the cases of sweeps. Needs root."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Debian packages and container images made at test time, and the servers that offer them."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

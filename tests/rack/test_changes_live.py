@@ -1,7 +1,5 @@
 """Changes and their undo, as the real programs on a machine understand them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

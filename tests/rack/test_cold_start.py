@@ -1,7 +1,5 @@
 """A cold start of real machines: one that did not go dark is named, and nobody needs us."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """DHCP on the rack's own wire: one server offers, and it really gives, renews and takes back."""
 
-from __future__ import annotations
-
 import asyncio
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Our drivers on the rack's machines: every fact is really read, and what hangs is told."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

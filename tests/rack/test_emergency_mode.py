@@ -1,7 +1,5 @@
 """A boot that waits for a person at its console: the drill ends soon, and the machine is back."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.rack.command import on, reachable, slowness

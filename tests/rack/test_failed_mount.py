@@ -1,7 +1,5 @@
 """A rack with a failed NFS mount becomes ready, or its start ends with the cause."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.practice.rack import readiness, record

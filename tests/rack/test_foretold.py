@@ -4,8 +4,6 @@ Each drift takes effect at the next boot. Some break a guest's service, and the 
 The rehearsal sees only the backups.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import socket

@@ -3,8 +3,6 @@
 The picture is left in ``reports/boot-graph/``.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The guards on the rack: a healthy one passes them all, and real trouble is seen."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

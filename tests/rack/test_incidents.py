@@ -5,8 +5,6 @@ A drift whose record is as expected, by this very code, is not replayed again un
 is given; records lie below ``--incidents`` (``reports/incidents``), one file a drift.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from io import StringIO
 

@@ -4,8 +4,6 @@ The misconfigurations are in guests, which are containers in every topology, so 
 be one too. ``test_reboot_red.py`` combines them on a machine that boots a kernel.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.rack import drifts

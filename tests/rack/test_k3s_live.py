@@ -1,7 +1,5 @@
 """The rack's k3s through the product's driver: ready, without rights, without quorum, moved."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

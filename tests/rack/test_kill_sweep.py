@@ -6,8 +6,6 @@ unless ``--again`` is given; results lie below ``--kill-sweep`` (``reports/kill-
 file a point.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

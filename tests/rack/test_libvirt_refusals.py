@@ -3,8 +3,6 @@
 All domains run when ``verify`` looks. Those without a drift share the host, and come back.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """MAAS on the rack: what a restart keeps and what it takes, its import, its command."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """The machines: power that really goes, disks that persist, a pristine state to return to."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

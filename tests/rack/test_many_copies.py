@@ -3,8 +3,6 @@
 One hypervisor of the rack is enough, without a virtual machine; only its image must be built.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

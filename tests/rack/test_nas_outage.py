@@ -1,7 +1,5 @@
 """The NAS drills on real machines: real clients really hang, and nothing is left behind."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.loader.inventory import load

@@ -1,7 +1,5 @@
 """A guest boots while its hypervisor cuts it off from a mock internet."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

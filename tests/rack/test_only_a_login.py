@@ -4,8 +4,6 @@ One guest loses its autostart and the other its disk. The tests run in order, an
 repairs what the previous one has broken.
 """
 
-from __future__ import annotations
-
 import pytest
 from ruamel.yaml import YAML
 

@@ -4,8 +4,6 @@ A service is stopped each time: it must run again, and the next test's drill mus
 ``pytest tests/rack/test_ordinary_life.py -s`` prints the times.
 """
 
-from __future__ import annotations
-
 import os
 import pty
 import select

@@ -1,7 +1,5 @@
 """Power histories with the real NUT: what is foretold happens, and the printed fix prevents it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

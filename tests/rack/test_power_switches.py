@@ -5,8 +5,6 @@ start when their power returns, as firmware with "Restore on AC Power Loss" does
 with the name server runs, because Docker would lengthen each drill.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A suggested speedup shortens a reboot when it is applied as printed, between two drills."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -2,8 +2,6 @@
 needs two real machines: replication, lost quorum, a dead node, a boot that hangs.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

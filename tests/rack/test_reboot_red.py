@@ -1,7 +1,5 @@
 """One reboot of a virtual machine fails the assertions on guests, DNS, containers and addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.practice.rack.topology import PVE

@@ -1,7 +1,5 @@
 """What runs inside the machines: guests that can be killed, and the real services in them."""
 
-from __future__ import annotations
-
 import json
 import time
 

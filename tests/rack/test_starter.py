@@ -1,7 +1,5 @@
 """Use a new project from the wheel: plan, check, kill a drill, recover, and drill again."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

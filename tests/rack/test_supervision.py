@@ -1,7 +1,5 @@
 """Nothing is left behind: not by down, not by a killed controller, not by a killed up."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

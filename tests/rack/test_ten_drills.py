@@ -6,8 +6,6 @@ next time; a service that starts late makes two recoveries slower; and the last 
 half-way.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 And what says so is not blind: it sees a change of each kind.
 """
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Run ``doctor`` and ``verify`` with the inventory that ``discover`` wrote from the APIs."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 ``test_drivers_live.py`` covers a hung NFS mount, which a container cannot have.
 """
 
-from __future__ import annotations
-
 import ast
 
 import pytest

@@ -1,7 +1,5 @@
 """``blackstart verify`` and its neighbours by the command that a person types."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The demo succeeds only if its twin reports the broken service with the cause."""
 
-from __future__ import annotations
-
 import json
 import os
 

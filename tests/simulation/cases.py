@@ -15,8 +15,6 @@ missing) and ``journal.golden``. The commands:
     expect healed / expect ails TEXT       the world itself, whatever anybody believes
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

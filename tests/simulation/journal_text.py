@@ -1,7 +1,5 @@
 """A journal as a story: one line a step, with virtual seconds and what is worth telling."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """The sweeps: what is done, and what must have become of the world after each death."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Worlds and drills drawn by a seed: which fault, which target, which lies, and when."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from random import Random

@@ -5,8 +5,6 @@ A golden that is missing fails. To write them all anew, and then read the diff:
     BLACKSTART_WRITE_GOLDEN=1 pytest tests/simulation/test_cases.py
 """
 
-from __future__ import annotations
-
 import difflib
 import os
 import shutil

@@ -3,8 +3,6 @@
 The expected answers come from the tables in this file, and from the steps of an admitted plan.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

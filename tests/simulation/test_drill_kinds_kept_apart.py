@@ -1,7 +1,5 @@
 """Simulated and twin drills that are stored beside real ones do not count as real."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Simulated drills on every inventory that there is: each kind of fault once."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

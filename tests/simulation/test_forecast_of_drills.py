@@ -1,7 +1,5 @@
 """A drill's forecast is in its journal before the fault, is scored, and decides nothing."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import threading

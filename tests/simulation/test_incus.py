@@ -1,7 +1,5 @@
 """The same drills on hosts of Incus: only the inventory differs."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

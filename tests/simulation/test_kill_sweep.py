@@ -1,7 +1,5 @@
 """Kill the harness at every point of every drill: nothing it broke may stay broken."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from collections.abc import Iterator

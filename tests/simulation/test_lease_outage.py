@@ -1,7 +1,5 @@
 """Tests of the drills that outlast a DHCP lease: their length, their consent and their report."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path

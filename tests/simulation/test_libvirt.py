@@ -1,7 +1,5 @@
 """The same drills on hypervisors of libvirt: only the inventory differs."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from functools import cache

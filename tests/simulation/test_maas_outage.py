@@ -1,7 +1,5 @@
 """Tests of drills during which MAAS gives only errors, for each error that its driver knows."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The shipped scenarios of MAAS, to the letter, on the simulated site of the cases."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Any

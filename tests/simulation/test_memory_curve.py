@@ -1,7 +1,5 @@
 """What a drill that fills memory reports about available memory, pressure and response times."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from xml.etree.ElementTree import fromstring

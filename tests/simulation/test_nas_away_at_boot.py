@@ -1,7 +1,5 @@
 """The shipped drill of a client that boots without its NAS, on the simulated site of the cases."""
 
-from __future__ import annotations
-
 import runpy
 from pathlib import Path
 

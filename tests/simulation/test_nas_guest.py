@@ -1,7 +1,5 @@
 """Drills of a NAS that is a guest."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

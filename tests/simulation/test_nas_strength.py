@@ -1,7 +1,5 @@
 """How long a NAS outage lasts and which protocols it covers, on a simulated site."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

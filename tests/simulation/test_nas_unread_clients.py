@@ -1,7 +1,5 @@
 """Drills of a NAS whose clients have no login and no declared mount."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

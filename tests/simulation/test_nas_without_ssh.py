@@ -1,7 +1,5 @@
 """Drills on a site whose NAS has no login: it is judged by what its clients have mounted."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Drills without the internet, on a simulated site."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

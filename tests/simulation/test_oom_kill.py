@@ -1,7 +1,5 @@
 """The drill in which the OOM killer kills one service."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Drills of services on a node without guests."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import (

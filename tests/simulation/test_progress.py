@@ -1,7 +1,5 @@
 """A long wait of a drill says every 30 seconds what it waits for."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial

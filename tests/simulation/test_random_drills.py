@@ -1,7 +1,5 @@
 """200 drills drawn by seed: never a pass while the world says otherwise, and no loose end."""
 
-from __future__ import annotations
-
 import shutil
 from collections import Counter
 from collections.abc import Iterator

@@ -4,8 +4,6 @@
 fault families, on the site of the cases. Add a file for each release; never edit one.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The shipped scenario of a rehearsal, to the letter, on the simulated site of the cases."""
 
-from __future__ import annotations
-
 import json
 import re
 import runpy

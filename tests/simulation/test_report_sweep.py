@@ -3,8 +3,6 @@
 The dead-man does nothing here, so that whatever is healed was healed by the drill itself.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A drill fails if something that went down with its target returns only through the undo."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from unittest.mock import Mock

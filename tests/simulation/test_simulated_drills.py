@@ -1,7 +1,5 @@
 """``blackstart drill --simulated`` and ``pytest --simulated``, as people start them."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

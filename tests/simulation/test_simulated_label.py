@@ -1,7 +1,5 @@
 """Whatever is made of a simulated drill says so, wherever a verdict stands."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What a drill broke works again, or its verdict and notification say that it is still down."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 from itertools import pairwise

@@ -4,8 +4,6 @@ Three are watched. Then a timer starts three; the machine is off at the next tim
 are slower than usual; and the last drill is killed half-way.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """The engine never confuses a site with its twins: journals, locks, guards and advice."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every record of a twin drill is marked, and none of its times counts against an objective."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import replace

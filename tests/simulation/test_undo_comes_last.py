@@ -1,7 +1,5 @@
 """No fault's undo repairs anything before the drill has seen whether it returns by itself."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

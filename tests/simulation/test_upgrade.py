@@ -3,8 +3,6 @@
 ``tests/machine/test_upgrade_jobs.py`` runs the scripts, and ``tests/rack`` has real copies.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Fixtures for tests that judge an edited copy of a healthy site."""
 
-from __future__ import annotations
-
 import shutil
 from contextlib import contextmanager
 from datetime import date

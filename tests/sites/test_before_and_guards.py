@@ -1,7 +1,5 @@
 """``verify --before`` and the guards of a drill agree, except as in docs/reference/guards.md."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 from contextlib import redirect_stdout

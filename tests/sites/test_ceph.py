@@ -1,7 +1,5 @@
 """Test the decision about a reboot on a site with Ceph."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.sites.ceph_site import ceph

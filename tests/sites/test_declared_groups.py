@@ -1,7 +1,5 @@
 """The declared DNS servers, DHCP servers and ``never_down`` groups are judged as clusters."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

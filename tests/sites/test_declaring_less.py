@@ -4,8 +4,6 @@ Healthy sites get seeded faults and seeded omissions. Only the transports are re
 pvesh's client, checks, guards and comparisons are those of a real run.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 import sys

@@ -1,7 +1,5 @@
 """The embedded etcd of a declared k3s cluster must keep its majority."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

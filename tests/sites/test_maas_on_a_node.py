@@ -1,7 +1,5 @@
 """The site with MAAS, where that has a machine of its own."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """``verify`` on a recorded hypervisor that mounts a share of its own guest."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.sites import editable_site

@@ -1,7 +1,5 @@
 """``--before`` blocks for what an operation would interrupt, and only warns for other work."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """Whether a node of a Proxmox VE cluster may reboot, as all checks decide together."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.sites.site_loader import NOW, site_answer

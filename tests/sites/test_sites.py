@@ -1,8 +1,6 @@
 """Sites as installers and vendors leave them: a planned reboot is a go, and each warning is one
 that the owner is thankful for."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """``--together``, with which ``verify`` runs the checks: fewer items, and the same findings."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

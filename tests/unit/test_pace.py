@@ -1,7 +1,5 @@
 """On a slow computer every bound follows; on an owner's site none does."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

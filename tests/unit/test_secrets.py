@@ -1,7 +1,5 @@
 """Secrets: resolved when needed, refused when careless, never shown."""
 
-from __future__ import annotations
-
 import copy
 import json
 import pickle

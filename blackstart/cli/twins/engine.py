@@ -4,8 +4,6 @@ A task takes one unit of the site's resource and, if the workers declare it, of 
 repeats the task of a lost worker on another one. A twin that no worker finishes is unproven.
 """
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

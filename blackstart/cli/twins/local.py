@@ -1,7 +1,5 @@
 """Run twins on this computer."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The options of ``verify --twin``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

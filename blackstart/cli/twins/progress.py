@@ -1,7 +1,5 @@
 """Show the stage and the losses of each twin on standard error."""
 
-from __future__ import annotations
-
 import getpass
 import os
 import sys

@@ -1,7 +1,5 @@
 """Create and run trials, and turn them into the result of ``verify --twin``."""
 
-from __future__ import annotations
-
 import shlex
 import threading
 from collections.abc import Callable, Iterable, Sequence

@@ -4,8 +4,6 @@ Dask cannot interrupt a task's thread, but it can kill this process. QEMU then d
 frees the blocks, which are in files without names. The process also ends when the worker does.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

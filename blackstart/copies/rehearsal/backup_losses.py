@@ -4,8 +4,6 @@ A backup is older than its guest, and a copy has neither a network nor its host'
 these explains some losses, but none explains a database that is empty.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Find the backup from which each guest would be restored, and the resources its copy needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from blackstart.checking.guests import find_proxmox_guest, guest_backups

@@ -1,7 +1,5 @@
 """Facts read from inside a restored copy, and what the inventory expects of its guest."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from urllib.parse import urlsplit

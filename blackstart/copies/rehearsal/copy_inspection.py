@@ -1,7 +1,5 @@
 """Inspect restored copies through the guest agent (qm(1)), because no network reaches them."""
 
-from __future__ import annotations
-
 import json
 import math
 import posixpath

@@ -5,8 +5,6 @@ or sub-option that is not listed is removed. The plan and the check before a cop
 same patterns, so these must be valid for both ``re`` and ``grep -E``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Nothing is stored on the copy's host. Every command first checks the copy's mark
 belong to another guest by now.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 

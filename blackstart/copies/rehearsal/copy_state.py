@@ -1,7 +1,5 @@
 """Read the state of a restored copy, and compare it with its original or its earlier state."""
 
-from __future__ import annotations
-
 import math
 import re
 from contextlib import suppress

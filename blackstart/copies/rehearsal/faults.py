@@ -5,8 +5,6 @@ order. A start is refused unless the copy is complete and shares nothing with th
 undo destroys only guests that carry the rehearsal's mark.
 """
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Judge the files restored by a user's command: complete, equal to the live ones, and recent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 The running site is not changed: the command may write only to a directory that blackstart creates.
 """
 
-from __future__ import annotations
-
 import secrets
 import shlex
 from dataclasses import dataclass, field

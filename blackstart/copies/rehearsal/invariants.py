@@ -1,7 +1,5 @@
 """Invariants for restored copies: they are healthy, stay isolated, and survive an upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Plan the DHCP leases of restored copies, which cannot reach the site's DHCP server."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from ipaddress import ip_address, ip_interface

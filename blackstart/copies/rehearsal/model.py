@@ -1,7 +1,5 @@
 """Records for a rehearsal plan: which backups are restored, on which host, in which batches."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

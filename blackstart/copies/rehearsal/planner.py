@@ -5,8 +5,6 @@ Guests that do not fit at once are split into batches; a guest that a later batc
 again for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count

@@ -1,7 +1,5 @@
 """Format a rehearsal's plan and upgrade results, for the terminal and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from textwrap import shorten

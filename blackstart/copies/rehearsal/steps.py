@@ -6,8 +6,6 @@ network through the host. A copy has the same MAC and address as the running gue
 are marked when they enter a bridge; the host's interfaces record and drop all marked frames.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import shlex

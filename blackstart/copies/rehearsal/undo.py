@@ -7,8 +7,6 @@ Until then, and after a failed restore, Proxmox VE keeps a placeholder configura
 *claim*, a file that is written to disk before the restore begins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Literal
 

@@ -5,8 +5,6 @@ concurrently in the drill's single thread. All changes happen inside a copy, so 
 covers them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Inspect a copy before, during and after its upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Install the upgrade of one copy, reboot it, and decide the result."""
 
-from __future__ import annotations
-
 import math
 import shlex
 

@@ -1,7 +1,5 @@
 """The result of an upgrade on a copy, and the records of its Compose containers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run the steps of one copy's upgrade as generators that yield whenever they wait."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator
 from contextlib import contextmanager
 from typing import Protocol

@@ -4,8 +4,6 @@ Files reach a virtual machine through its guest agent, 1 MiB at a time, so large
 transfer.
 """
 
-from __future__ import annotations
-
 import math
 
 from blackstart.copies.rehearsal.copy_shell import PIECE_BYTES

@@ -1,7 +1,5 @@
 """Cache the blocks of a host's disks, which change while they are read."""
 
-from __future__ import annotations
-
 import os
 import struct
 import tempfile

@@ -1,7 +1,5 @@
 """Follow one boot of a twin: wait for our login, let it settle, and compare it with the host."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ Automatic IPv6 addresses are not compared, because a twin has no IPv6 router. Un
 containers are compared only on a host with systemd.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

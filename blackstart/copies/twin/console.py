@@ -1,7 +1,5 @@
 """Watch a twin that does not answer yet: its console, and whether it still does anything."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Sequence

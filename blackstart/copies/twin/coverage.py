@@ -1,7 +1,5 @@
 """Count what came back in a twin, with the guests that only ``copies.twin.guests`` tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any

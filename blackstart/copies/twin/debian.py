@@ -1,7 +1,5 @@
 """Unpack Debian's packages into the user's cache. Nothing is installed, and root is not needed."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re

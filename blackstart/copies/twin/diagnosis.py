@@ -1,7 +1,5 @@
 """Give a twin's losses the causes and fixes that a real reboot's losses get."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.copies.twin.loss import TwinRegression

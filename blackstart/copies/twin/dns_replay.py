@@ -1,7 +1,5 @@
 """Replay the DNS replies that a host has received, so that its twin can repeat the lookups."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 

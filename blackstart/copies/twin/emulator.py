@@ -1,7 +1,5 @@
 """Find or fetch QEMU and its UEFI firmware, and test whether KVM works."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

@@ -1,7 +1,5 @@
 """Estimate how long the boots of a twin take, from the last twin of the same host."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from math import ceil
 from pathlib import Path

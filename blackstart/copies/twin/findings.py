@@ -1,7 +1,5 @@
 """Turn the result of a trial into the findings of ``verify``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby

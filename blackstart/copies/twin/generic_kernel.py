@@ -5,8 +5,6 @@ for its devices. So the twin gets Debian's cloud kernel and a small initramfs th
 The initramfs gives disks and NICs the names that they have on the host.
 """
 
-from __future__ import annotations
-
 import lzma
 import os
 import re

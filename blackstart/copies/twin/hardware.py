@@ -1,7 +1,5 @@
 """Choose the QEMU devices that imitate a host, so that its disks and NICs keep their names."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

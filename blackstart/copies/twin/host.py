@@ -1,7 +1,5 @@
 """Describe the hardware of a running host: what QEMU must imitate to boot its disks."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

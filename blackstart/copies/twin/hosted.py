@@ -1,7 +1,5 @@
 """Name and tolerate the losses of a hypervisor's guests as the other methods do."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace

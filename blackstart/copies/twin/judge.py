@@ -1,7 +1,5 @@
 """Decide what a twin's boots show. These functions use no clock, no ssh and no QEMU."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The interface between a twin's NICs and the network that it is plugged into."""
 
-from __future__ import annotations
-
 import socket
 from collections import Counter
 from ipaddress import ip_address

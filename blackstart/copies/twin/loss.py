@@ -1,7 +1,5 @@
 """What a twin can lose, and the checks under which that is reported."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING

@@ -5,8 +5,6 @@ monitor, and files without names. So no other process can connect to it, and not
 up when this process is killed.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Export one cached disk to QEMU over a socket pair, read-only, with the NBD protocol."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

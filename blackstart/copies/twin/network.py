@@ -4,8 +4,6 @@ Each NIC of QEMU is one end of a socket pair, and this module holds the other. I
 socket and has no code that forwards a frame, so nothing that the twin sends can leave.
 """
 
-from __future__ import annotations
-
 import errno
 import itertools
 import queue

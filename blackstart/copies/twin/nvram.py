@@ -1,7 +1,5 @@
 """Copy a host's UEFI boot entries into OVMF's variable store."""
 
-from __future__ import annotations
-
 import struct
 import uuid
 from collections.abc import Mapping

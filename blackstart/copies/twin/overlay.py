@@ -1,7 +1,5 @@
 """Create the throw-away qcow2 file that takes a twin's writes, and search it for log messages."""
 
-from __future__ import annotations
-
 import os
 import struct
 from collections.abc import Iterator

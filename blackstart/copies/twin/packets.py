@@ -1,7 +1,5 @@
 """Build and parse the few kinds of packet that a twin's network needs."""
 
-from __future__ import annotations
-
 import struct
 from dataclasses import dataclass
 

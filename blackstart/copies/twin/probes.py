@@ -1,7 +1,5 @@
 """Send a twin the requests for the inventory's services and DNS names."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

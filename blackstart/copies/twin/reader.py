@@ -1,7 +1,5 @@
 """Read a host's disks through one pipelined stream, and reconnect when it breaks."""
 
-from __future__ import annotations
-
 import hashlib
 import shlex
 import socket

@@ -1,7 +1,5 @@
 """Share this computer's memory and processors among twins."""
 
-from __future__ import annotations
-
 import os
 import re
 import threading

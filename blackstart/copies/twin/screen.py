@@ -1,7 +1,5 @@
 """Read the text on a twin's serial console and screen."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.observe.hoststate.guests.screen import screen_lines, to_png

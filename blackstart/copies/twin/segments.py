@@ -1,7 +1,5 @@
 """Work out on which NIC and VLAN each of a host's addresses is reached."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface, ip_interface

@@ -1,7 +1,5 @@
 """Open an interactive shell in a twin, to try a fix there before the host gets it."""
 
-from __future__ import annotations
-
 import os
 import select
 import shlex

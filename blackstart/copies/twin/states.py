@@ -1,7 +1,5 @@
 """Read the state of a host or of its twin with ``hoststate``, listing its kernel modules once."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.observe.hoststate.model import HostState

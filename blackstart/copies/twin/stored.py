@@ -1,7 +1,5 @@
 """Keep what speeds up a host's next twin: a list of chunks and, on request, their data."""
 
-from __future__ import annotations
-
 import json
 import os
 import struct

@@ -1,7 +1,5 @@
 """Explain a boot that does not end, by the console and by the journal in the twin's overlay."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The client side of TCP, enough for a link that seldom loses and never reorders a frame."""
 
-from __future__ import annotations
-
 import errno
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Try one host: boot its twin as after a power cut, reboot it, and confirm what is lost."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future

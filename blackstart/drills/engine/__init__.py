@@ -7,8 +7,6 @@ Follow-up faults are injected after the first, each as soon as the services that
 again. ``blackstart.drills.engine.run`` implements the phases.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

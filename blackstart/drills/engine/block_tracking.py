@@ -3,8 +3,6 @@
 If a test catches a ``Refusal`` and passes through another drill, the refused target stays unproven.
 """
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Literal

@@ -1,7 +1,5 @@
 """Add to a drill's plans what their faults do to the clients of a DHCP or file server."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

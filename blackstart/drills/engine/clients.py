@@ -1,7 +1,5 @@
 """Name the services on other hosts that use the target of a planned drill."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.drills.engine.fault_windows import failing_shares

@@ -4,8 +4,6 @@ Every wait goes through this clock, so a drill can be aborted in any wait; a run
 finishes or times out first. The same sleeps show whether the drill is making progress or has hung.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager

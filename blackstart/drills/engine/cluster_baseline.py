@@ -1,7 +1,5 @@
 """Read a Kubernetes cluster through its API before a fault, if no login has shown it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drills.invariants.came_back import HostStatesAroundFault

@@ -1,7 +1,5 @@
 """The state that the phases and the measurements of one drill share."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Enforce the consent's ``max_duration`` while a scenario's block runs."""
 
-from __future__ import annotations
-
 import math
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field

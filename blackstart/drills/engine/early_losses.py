@@ -3,8 +3,6 @@
 These reads decide no verdict: each host is compared again when the probes have stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from math import inf

@@ -3,8 +3,6 @@
 Each negative proof becomes a judgement, so the drill cannot pass.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drills.engine.clock import (

@@ -1,7 +1,5 @@
 """Translate a drill's fault to the point of view, and the clock, of each host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

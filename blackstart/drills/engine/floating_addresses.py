@@ -1,7 +1,5 @@
 """Choose the harmless requests that a drill sends to a floating address."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -7,8 +7,6 @@ own dead-man timers. A node's lease renewal is completed before the next fault b
 that is restarted without the internet stays open until the end, and its undo lifts the cut first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The interface between a drill and the forecaster of its recovery time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol

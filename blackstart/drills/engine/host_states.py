@@ -1,7 +1,5 @@
 """Read each host's state before a fault, and wait for it to come back afterwards."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from copy import copy

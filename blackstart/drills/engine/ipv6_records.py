@@ -5,8 +5,6 @@ Dual-stack clients prefer these records, so they must survive a fault although n
 Nothing is compared for a name whose query got no answer before the fault.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.drivers.base import SiteDrivers

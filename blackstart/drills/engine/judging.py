@@ -7,8 +7,6 @@ an outage outside the blast radius, lost output, and a scenario without an invar
 only if every judgement is a pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Share recent reads within a drill and with the next one, so that hosts are not read twice."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

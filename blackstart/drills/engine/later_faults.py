@@ -3,8 +3,6 @@
 The analysis can miss an indirect call, such as a callback.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

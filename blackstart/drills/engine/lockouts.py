@@ -1,7 +1,5 @@
 """Record before a fault what could lock the login out, and report a lockout as it happens."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 

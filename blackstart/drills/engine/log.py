@@ -4,8 +4,6 @@ Output must never delay an undo. Before the rollback, a write error ends the dri
 rollback on, it is recorded and reported at the end. In both cases the drill does not pass.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

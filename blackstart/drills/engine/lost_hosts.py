@@ -1,7 +1,5 @@
 """Find the hosts that will not return, so that a drill does not wait for their budgets."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Drill observers: verbose terminal progress, and wrappers that combine observers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

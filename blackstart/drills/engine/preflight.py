@@ -1,7 +1,5 @@
 """The steps before injection: plan the faults, run the guards and wait for a steady state."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager

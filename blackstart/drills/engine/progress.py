@@ -4,8 +4,6 @@ Without them, a guest that takes three minutes to reboot would look like a hung 
 dead-man timer would fire.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

@@ -7,8 +7,6 @@ Forced stops are not recognised for HA guests, for Incus, or if libvirt-guests l
 messages.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

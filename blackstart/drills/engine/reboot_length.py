@@ -1,7 +1,5 @@
 """Require that an outage which stands for a node's reboot lasts as long as that reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from itertools import pairwise

@@ -4,8 +4,6 @@ The plan comes from the journal, and the rollback is the same as in a drill. It 
 and safe while a dead-man timer is running.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence

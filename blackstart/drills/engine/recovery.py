@@ -1,7 +1,5 @@
 """Wait for a site after the undo: for its probes, then its hosts, and then for it to settle."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drills.engine.context import DrillContext

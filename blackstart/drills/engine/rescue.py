@@ -1,7 +1,5 @@
 """Record what ``recover`` or a person would need to repair the site after a drill."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import PurePosixPath
 

@@ -5,8 +5,6 @@ displayed, and write errors never prevent retries or confirmation. A fault is cl
 undo is confirmed *and* its dead-man timer is fully removed; until then further drills are refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ others (as in teuthology's ``run_tasks.py``). Checking the steady state before, 
 comes from the Chaos Toolkit.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Turn an exception from a scenario's code into a judgement."""
 
-from __future__ import annotations
-
 import re
 import sys
 import sysconfig

@@ -1,7 +1,5 @@
 """Find mistakes in a scenario's ``drill.fault`` block before the fault is injected."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

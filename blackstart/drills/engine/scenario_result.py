@@ -5,8 +5,6 @@ unlocked. Its journal then ends with ``drill.judged``. Every view takes the verd
 ``drill.end``, which is written here, so a test that never ends never passes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Collect a drill's reads of each host, and compute the outages of its compared services."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

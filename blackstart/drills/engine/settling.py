@@ -3,8 +3,6 @@
 All reads share one deadline, and each round repeats those that are still pending.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 

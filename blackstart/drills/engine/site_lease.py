@@ -1,7 +1,5 @@
 """Hold the lease on a site's machines for one drill, so that no other controller starts one."""
 
-from __future__ import annotations
-
 import math
 import os
 import threading

@@ -5,8 +5,6 @@ it may do anything. But most blocks only call drill methods with built-in invari
 are evaluated here as Python would. Anything else counts as unknown and is checked when it runs.
 """
 
-from __future__ import annotations
-
 import ast
 import builtins
 import inspect

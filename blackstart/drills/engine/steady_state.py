@@ -6,8 +6,6 @@ A guest that is still stopped after its hypervisor has finished starting guests 
 keeps waiting for guests under high availability, which start later.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The command line comes first, then the scenario, then what the real event would 
 target's consent limits the last two. The guard ``consent`` refuses a command line that exceeds it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Guests on a node that goes down are part of the blast radius, and must be runnin
 They have no probe, so their node is queried before and after the fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The undo of a lease renewal on a node: restore the address that the node had."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -7,8 +7,6 @@ watched for its whole boot budget, unless the shell could not run the command at
 The command gets that budget too, because it may have work left, such as uncordoning the node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import ClassVar, Self

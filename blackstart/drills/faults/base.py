@@ -4,8 +4,6 @@ The plan is plain data and is written to disk before anything is changed, so tha
 can undo the fault.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable, Mapping

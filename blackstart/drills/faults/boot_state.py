@@ -1,7 +1,5 @@
 """Reads which boot a node is in. The kernel generates a new boot ID at every boot (random(4))."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drivers.base import SiteDrivers

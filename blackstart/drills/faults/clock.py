@@ -3,8 +3,6 @@
 Time synchronisation is stopped meanwhile, since it would correct the clock at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from itertools import islice

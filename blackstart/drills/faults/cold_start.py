@@ -6,8 +6,6 @@ a person must attend, and blackstart sends the second command. Storage comes bac
 is the worst order: every hypervisor boots and needs its mounts while the storage is still off.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Self

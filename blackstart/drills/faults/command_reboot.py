@@ -3,8 +3,6 @@
 The command is handled as for a node without a login, but only a new boot ID confirms the reboot.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from blackstart.drills.faults.appliance_reboot import ApplianceRebootFault, with_reboot_command

@@ -1,7 +1,5 @@
 """The steps that restart, stop, kill and start a container."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated, Literal
 

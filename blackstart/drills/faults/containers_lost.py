@@ -9,8 +9,6 @@ A service that deploys a project through a script is not recognised. It restarts
 it has ``Requires=docker.service`` or ``PartOf=docker.service``.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass

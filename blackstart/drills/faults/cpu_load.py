@@ -3,8 +3,6 @@
 The load runs in one unit of normal weight, so sshd and the dead-man timer still get their share.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Annotated, Literal
 

@@ -4,8 +4,6 @@ The author writes the change, the test for its effect and the undo. The journal,
 the guards and ``blackstart recover`` all use these lines.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The steps that kill the daemon of a unit without a main process, and start it again."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.drills.faults.service_processes import with_process_list

@@ -5,8 +5,6 @@ units from deb packages. In both cases a host may have a region controller, a ra
 both.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

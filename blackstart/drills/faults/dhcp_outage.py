@@ -1,7 +1,5 @@
 """A ``service-stop`` of a DHCP server that lasts until every lease has expired."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.faults.service_container import ContainerStopFault

@@ -1,7 +1,5 @@
 """Confirm that the DHCP servers which a fault left down make offers again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan

@@ -1,7 +1,5 @@
 """The ``disk-fill`` fault: fill a file system, as a growing log or a backup does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

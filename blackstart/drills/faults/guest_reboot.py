@@ -4,8 +4,6 @@ One API call is enough; the hypervisor completes the reboot even if blackstart d
 confirmed by the guest's uptime as the hypervisor reports it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import (

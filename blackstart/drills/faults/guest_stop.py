@@ -9,8 +9,6 @@ If the guest's ID has passed to a guest with another MAC address, nothing is sto
 the fault stays open.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import (

@@ -4,8 +4,6 @@ This tests recovery from an unclean stop, and needs no power control. The power 
 a power cut it tests neither the firmware's restart after a power loss nor the disks' write caches.
 """
 
-from __future__ import annotations
-
 import shlex
 from contextlib import suppress
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ or an incomplete image. Growing memory use is no evidence, because the page cach
 file read.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import (

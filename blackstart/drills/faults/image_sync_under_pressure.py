@@ -5,8 +5,6 @@ first, as in ``fill_memory``, and then the import starts. Both are undone on the
 must consent as well if MAAS runs in one of its guests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Self

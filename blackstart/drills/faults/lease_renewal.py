@@ -8,8 +8,6 @@ systemd-networkd would remove other programs' routes, rules and addresses (netwo
 it then, so its renewal counts as a network change, and a dead-man timer restores its address.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -6,8 +6,6 @@ kernel log; killing the filler itself would prove nothing. On a host without gue
 until a service or container is killed. The second holds a share of memory without causing a kill.
 """
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Collection, Mapping

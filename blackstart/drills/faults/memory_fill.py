@@ -8,8 +8,6 @@ pages back, the kernel sees progress, and nothing is killed for minutes. It rele
 soon as the kernel has killed something or writing stalls.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated, Literal
 

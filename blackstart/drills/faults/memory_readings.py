@@ -5,8 +5,6 @@ Kills are read from ``/dev/kmsg``, where each record has a sequence number
 wrong after a clock change, but sequence numbers are reliable.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The drill names the node's new address if it finds a new lease. The fault stays 
 responds at its declared address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ With a stopped or silent server a ``hard`` mount hangs (nfs(5)); without its exp
 confirmed at the server.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Container, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Observe a NAS fault on its clients, and read how long an outage must be to affect them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import get_args

@@ -7,8 +7,6 @@ therefore misses NFSv3 clients that have been idle for five minutes, UDP clients
 a server in a container with its own network.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 

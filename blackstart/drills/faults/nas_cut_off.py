@@ -5,8 +5,6 @@ same connection, so they are cut off together and each must be declared. The vol
 be, because their paths change with each pod; a consent with ``pods: true`` covers them instead.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The steps that remove an NFS export and restore it, and the parser of an export's path."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

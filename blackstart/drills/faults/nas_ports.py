@@ -1,7 +1,5 @@
 """The step that drops the packets to a port of a file server."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Find the systemd units that a NAS fault must stop to end the service of NFS or SMB."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.drills.faults.base import FaultPlan

@@ -4,8 +4,6 @@ A subclass defines its changes and how to confirm their effect. Planning, inject
 shared.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from typing import Any

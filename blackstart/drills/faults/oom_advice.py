@@ -1,7 +1,5 @@
 """Explain why a unit or container did not recover from an OOM kill, and how to fix that."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

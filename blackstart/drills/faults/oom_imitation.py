@@ -5,8 +5,6 @@ processes that ``memory.oom.group`` would kill. Where ``OOMPolicy=`` would stop 
 the main process, so that systemd fails the unit and applies ``Restart=``.
 """
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated, Literal
 

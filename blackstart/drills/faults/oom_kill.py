@@ -9,8 +9,6 @@ blackstart's gets the second highest, in case the victim ends at that moment. If
 comes close, and in a container, where SysRq acts on the outer machine, the drill uses SIGKILL.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The drill and its undo use one script, so that they agree on what has returned.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass

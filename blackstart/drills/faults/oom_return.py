@@ -4,8 +4,6 @@ A service must return by itself, and so must a guest that high availability mana
 restarts no other guest, so the drill reports that guest, starts it, and tests its recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 Which one the kernel picks is unknown in advance, so the undo covers all that were running.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

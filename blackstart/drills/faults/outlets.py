@@ -1,7 +1,5 @@
 """The outlets that a power cut switches: what is planned for each, and what has happened to it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -7,8 +7,6 @@ outgoing packets; it is used for a delay, or if nftables cannot drop.
 A fault that needs netem is refused if the interface has a qdisc other than the kernel's default.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

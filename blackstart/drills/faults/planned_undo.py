@@ -1,7 +1,5 @@
 """Revert a fault by running the undo actions in its plan, from any process with the journal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass

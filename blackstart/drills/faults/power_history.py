@@ -5,8 +5,6 @@ without the harness, and then switches on any machine that stayed off, even if t
 The outcome is predicted from the hosts' configuration before anything is changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ Neither an accepted command nor the state that a switch reports is a proof. The 
 ID on each node that was to lose its power, and an unchanged one on every other node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 

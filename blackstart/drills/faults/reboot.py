@@ -7,8 +7,6 @@ through that switch instead (``switched_cut.py``).
 have a ``reboot_command``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Pings the other declared machines during a reboot, to tell its outage from a lost connection."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from blackstart.drivers.base import SiteDrivers

@@ -1,7 +1,5 @@
 """Confirms a reboot: by a boot ID from the node or from Kubernetes, or else by an outage."""
 
-from __future__ import annotations
-
 from itertools import groupby, pairwise
 
 from blackstart.drills.faults.boot_state import BootStatus, try_read_boot

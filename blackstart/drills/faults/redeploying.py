@@ -5,8 +5,6 @@ A directory can contain several projects, and a project's name comes from ``-p``
 would start on new, empty volumes and still look healthy.
 """
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

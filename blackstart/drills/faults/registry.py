@@ -1,7 +1,5 @@
 """Reconstruct a fault's changes and its reverter from a plan that was read from a journal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pkgutil import resolve_name
 

@@ -1,7 +1,5 @@
 """Progress messages for waits that would otherwise be silent for minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol, runtime_checkable
 

@@ -1,7 +1,5 @@
 """Test the reservations of a DHCP server without a login, by making its clients renew."""
 
-from __future__ import annotations
-
 from blackstart.drills.faults.lease_renewal import DhcpRenewalFault, renew_all_leases
 from blackstart.model.outages.subjects import subject, subjects_at
 from blackstart.model.site.inventory import Inventory

@@ -4,8 +4,6 @@ The node itself is queried. An API may hide guests from a token, and reports a d
 running for minutes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The fault has taken effect when every daemon's old process is gone. Each must th
 before the undo runs, because the undo starts the units and would hide one that stayed down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """The base classes of the faults that restart, stop or kill a service."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from dataclasses import dataclass, field, replace
 

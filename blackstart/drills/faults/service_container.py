@@ -4,8 +4,6 @@
 is sent to the container's first process from outside of Docker.
 """
 
-from __future__ import annotations
-
 import json
 from abc import abstractmethod
 from collections.abc import Mapping

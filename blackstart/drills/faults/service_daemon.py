@@ -3,8 +3,6 @@
 systemd does not notice that such a daemon has died, and usually still calls its unit active.
 """
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The undo starts the service, which would hide whether it restarts by itself. So 
 waits for that (``prove_healed``), and fails if it does not happen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal

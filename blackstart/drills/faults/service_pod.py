@@ -4,8 +4,6 @@ The drill only stops the container, and the kubelet starts a new one in the same
 deleted, so it keeps its node, its address and its volumes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Annotated, Literal
 

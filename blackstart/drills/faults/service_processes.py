@@ -7,8 +7,6 @@ A process that started over two minutes after its service may be a one-off job, 
 only unproven.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

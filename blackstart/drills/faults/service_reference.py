@@ -1,7 +1,5 @@
 """The identity of a unit or container in a journal."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Restart or stop whatever serves DNS or DHCP at the addresses that the inventory declares."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import NoReturn
 

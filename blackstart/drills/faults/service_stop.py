@@ -7,8 +7,6 @@ checks that it has stayed down.
 If the unit cannot be held down and a supervisor starts it again, the drill is unproven.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven

@@ -3,8 +3,6 @@
 Unlike ``restart_service`` and its siblings, they are refused by a consent without ``units:``.
 """
 
-from __future__ import annotations
-
 import re
 
 from blackstart.drills.faults.base import Fault

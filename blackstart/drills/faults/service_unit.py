@@ -1,7 +1,5 @@
 """Restart, stop or kill one systemd unit that ``units:`` allows."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The list is closed so that a journal cannot make blackstart run anything else. I
 shared steps below and those named in the fault table. Only custom faults bring their own commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import cache, reduce
 from importlib import import_module

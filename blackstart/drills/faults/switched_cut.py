@@ -5,8 +5,6 @@ switch off is followed by one to switch on or by the switch's timer, and the fau
 every node that ran before the cut, not only the target, is running again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress

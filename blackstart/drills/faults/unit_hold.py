@@ -5,8 +5,6 @@ deleting that file, or a reboot, is enough to let the unit start. A runtime mask
 unit file in ``/etc`` overrides it, and MAAS treats a masked unit as an error.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.faults.network_changes import is_network_unit

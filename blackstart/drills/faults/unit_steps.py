@@ -1,7 +1,5 @@
 """The steps that restart or kill one unit, with an undo for everything that stops with it."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.faults.changes import RestartUnitStep

@@ -1,7 +1,5 @@
 """Read the state and the dependencies of systemd units, for the faults that act on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 

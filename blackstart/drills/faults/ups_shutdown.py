@@ -8,8 +8,6 @@ A node that is off cannot revert anything. It gets a real-time clock wake alarm,
 that its firmware honours one, so the ``witness`` guard also requires a person to be present.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from contextlib import suppress

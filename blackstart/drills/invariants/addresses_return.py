@@ -5,8 +5,6 @@ must have been observed: in the host's log, by its hypervisor, or as a silence t
 lease expired. Any other silence is reported as such, with its cause "not observed".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property

@@ -8,8 +8,6 @@ certificate that peers verify. Any one of them can be right while another is wro
 addresses belong to no single guest, and are checked by ``virtual-addresses-held``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import chain

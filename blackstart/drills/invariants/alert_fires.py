@@ -1,7 +1,5 @@
 """The ``alert-fires`` invariant: the owner's monitoring reports the outage in time."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence

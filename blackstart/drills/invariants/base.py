@@ -4,8 +4,6 @@ As in Jepsen, an invariant is a pure function of the recorded history with three
 It reads nothing and waits for nothing, so it can be run again on an old drill's files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol, runtime_checkable

@@ -4,8 +4,6 @@ Budgets exclude the time for which a fault is deliberately held, but only inside
 Everything else is measured by its full outage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -4,8 +4,6 @@ This tests the prediction, not the site. A service that responds before its supp
 shows that the graph is wrong, and so are the cycles and single points of failure derived from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

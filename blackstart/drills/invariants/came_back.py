@@ -1,7 +1,5 @@
 """The ``came-back`` invariant: each host runs, answers, keeps and filters what it did before."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date

@@ -4,8 +4,6 @@ After a hard stop Docker may have lost all containers while every bind mount is 
 is lost but nothing starts. Docker also never starts a container whose restart policy is ``no``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ An invariant without a target proves nothing, so it is left out here. A scenario
 invariant explicitly gets an unproven result.
 """
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.addresses_stable import addresses_stable
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.invariants.containers_run import containers_run

@@ -4,8 +4,6 @@ Two uncoordinated servers can give one address to two clients. With ``lease: tru
 inventory, a test lease must also be granted and renewed, because an offer does not commit a server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

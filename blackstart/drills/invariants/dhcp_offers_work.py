@@ -3,8 +3,6 @@
 Clients keep their old settings until they renew, which may be long after the drill.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -4,8 +4,6 @@
 that merely forwards to the stopped one answers from its cache for a while, which is not redundancy.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -1,7 +1,5 @@
 """The ``failover`` invariant: a cluster keeps serving while a member is away."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby

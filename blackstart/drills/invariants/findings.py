@@ -4,8 +4,6 @@ A target without findings passes. An unreadable fact is a finding too (``unprove
 missing data never leads to a pass.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

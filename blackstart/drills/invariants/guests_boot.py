@@ -5,8 +5,6 @@ failed although its hypervisor rebooted, the probe missed the outage or reached 
 unless the guest was migrated.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -3,8 +3,6 @@
 A simulated host has only facts: its failed units, its mounts and its addresses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A hypervisor is checked through its guests and a NAS through its mounts. A plain
 so it needs a check of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A node whose address changed is not usable. Its peers connect to the address wit
 and reject its certificate at any other.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -3,8 +3,6 @@
 named and dhcpd keep serving from their files while MAAS is down, so their probes cannot show this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

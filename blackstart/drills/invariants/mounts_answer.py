@@ -4,8 +4,6 @@ Being listed is not enough, since a stale or hung mount stays in the mount table
 failed at boot leaves an empty directory, into which programs then write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 

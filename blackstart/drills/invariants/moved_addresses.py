@@ -3,8 +3,6 @@
 ``addresses-stable`` reports the loss. The other failures that it causes are marked as symptoms.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ rejected the new one, would be hidden by the other server. MAAS's server is also
 queried for a sample of the names in its API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ example, when the only DHCP server goes down with its hypervisor, the second DNS
 expire during the reboot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ counter decides the verdict, because journald loses lines when memory is short, 
 the process.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

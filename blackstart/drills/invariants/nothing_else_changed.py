@@ -4,8 +4,6 @@ Every difference must be an expected effect of the fault, known to be volatile, 
 inventory. The other invariants check specific facts; this one compares all of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import date

@@ -6,8 +6,6 @@ the successes did not last. Subjects outside the blast radius are measured by th
 even while the fault is held. On twins, a subject inside it must recover, but may take any time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from blackstart.drills.invariants.base import DrillEvidence

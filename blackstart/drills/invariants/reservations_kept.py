@@ -4,8 +4,6 @@ A client keeps a lost address until its lease ends, which may be long after the 
 the server's side, so it also covers clients that are undeclared or did not renew.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Their classes judge what the inventory declares. The row also counts what the ho
 fault, so the same invariants apply to a site that declares nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A container can be running on a booted guest while nothing listens at the servic
 probing the service itself shows that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

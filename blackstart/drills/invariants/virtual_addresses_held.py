@@ -4,8 +4,6 @@ Any of the declared holders will do. If none has it, the service is down; if two
 alternately (VRRP split brain, RFC 5798).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

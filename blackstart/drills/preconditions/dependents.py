@@ -1,7 +1,5 @@
 """Find the hosts and storages that depend on the machines that go down."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The precondition ``guest-locks``: no affected guest has a lock in its configuration (qm(1))."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.drills.preconditions.dependents import BlastRadius

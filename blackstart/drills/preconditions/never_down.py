@@ -1,7 +1,5 @@
 """The precondition ``never-down``: every ``never_down`` group keeps a working member."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity

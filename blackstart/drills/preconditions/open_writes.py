@@ -1,7 +1,5 @@
 """Decide which writes an outage of NFS or SMB shares would put at risk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property

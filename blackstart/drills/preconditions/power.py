@@ -1,7 +1,5 @@
 """The precondition ``ups``: every UPS is on mains power."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The result of a precondition."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The precondition ``busy``: no backup, migration, upgrade or scrub is running."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from blackstart.drills.preconditions.dependents import BlastRadius

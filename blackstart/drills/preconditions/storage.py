@@ -4,8 +4,6 @@ Only a drill is refused for these problems. ``verify`` has checks for the same d
 a degraded array reboot, because replacing its disk may need a reboot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drills.preconditions.problem import (

@@ -1,7 +1,5 @@
 """The precondition that machines without a login answer their probes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity

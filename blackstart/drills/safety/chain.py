@@ -1,7 +1,5 @@
 """Link each drill of a site to the previous one, so that a deleted drill can be detected."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import asdict, dataclass

@@ -10,8 +10,6 @@ Its scripts are on disk before the fault; its lease is in memory. Where systemd'
 is read-only, all its files are in memory, so it covers only faults that a reboot undoes.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The cache is ``cache/`` beside the directory of drills, and may be deleted at an
 is used only while the drill's journal and summary, and blackstart itself, are unchanged.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 from collections.abc import Callable, Iterable

@@ -4,8 +4,6 @@ The copy is kept with the drill's evidence, so it contains no secrets: key files
 node, and passwords and notes are removed before anything is written.
 """
 
-from __future__ import annotations
-
 import base64
 import io
 import shlex

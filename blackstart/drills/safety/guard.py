@@ -4,8 +4,6 @@ Guards fail closed: an unknown fact causes a refusal. ``--plan`` runs the same c
 run and a real run cannot differ (as in Netflix's chaosmonkey).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from blackstart.drills.safety.guards.alerts import NoCriticalAlertGuard

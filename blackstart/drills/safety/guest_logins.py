@@ -3,8 +3,6 @@
 The exception is a service fault or an OOM kill in a container that its node can enter.
 """
 
-from __future__ import annotations
-
 from blackstart.drills.faults.base import Fault, FaultPlan
 from blackstart.drills.faults.on_host import HostFault
 from blackstart.drills.faults.oom_kill import OomKillFault

@@ -5,8 +5,6 @@ for any user, and whatever state the drill's process is in. The drills of other 
 halted through ``host_lease``.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

@@ -4,8 +4,6 @@ The site lock covers one controller: a computer with its state directory. These 
 controllers see each other. A lease expires by the host's uptime, which no clock fault changes.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Explain that a fault could not be planned because its target does not run systemd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.drills.faults.base import Fault

@@ -5,8 +5,6 @@ drill's monotonic clock), ``step``, ``data``, ``prev`` (SHA-256 of the previous 
 An incomplete last line, as after a power loss, is reported, and the lines before it stay valid.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

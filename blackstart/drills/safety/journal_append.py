@@ -1,7 +1,5 @@
 """Append entries to the journal of a finished drill, such as who was notified."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path

@@ -4,8 +4,6 @@ A CI runner wipes its checkout after a killed job, but keeps the list of open dr
 of that list has read-only commands that confirm the undo without the journal.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

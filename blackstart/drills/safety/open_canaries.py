@@ -1,7 +1,5 @@
 """Find the canaries' directories that a journal lists as created, but not as removed."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety.journal import ParsedDrillJournal
 from blackstart.model.values.observed import Record
 

@@ -6,8 +6,6 @@ without a readable journal blocks drills until the hosts confirm its undo
 (``lost_journals``), or a person removes it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

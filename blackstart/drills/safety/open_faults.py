@@ -5,8 +5,6 @@ certainly never injected, with no dead-man timer left. An open fault blocks the 
 its journal is in the drills directory or on this machine's list of open drills.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

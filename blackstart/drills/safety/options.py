@@ -1,7 +1,5 @@
 """The options of one drill run, and the interface of drill observers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

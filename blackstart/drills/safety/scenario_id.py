@@ -1,7 +1,5 @@
 """The identity of a scenario: its pytest node ID within its project."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePosixPath

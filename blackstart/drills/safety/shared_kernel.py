@@ -1,7 +1,5 @@
 """Keep faults that would affect this computer away from the rack's container."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.drills.faults.base import Fault

@@ -5,8 +5,6 @@ needs no write access to the file, so it also works across users. Incident repla
 lock in another directory, because each of their drills takes this one.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

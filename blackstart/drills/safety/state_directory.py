@@ -5,8 +5,6 @@ a symlink or a pipe, and the directory's sticky bit stops users from removing ea
 Each file has a sticky bit too, so that systemd-tmpfiles(8) does not delete it.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -6,8 +6,6 @@ that hangs therefore delays neither the drill, nor another workload, nor the exi
 While 16 calls of a workload hang (``MAX_PENDING``), it makes no further call, and counts as down.
 """
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_left
 from collections import deque

@@ -11,8 +11,6 @@ another user's backup from reading them.
 A canary has no replica that could lag, so its first successful read after a fault is final.
 """
 
-from __future__ import annotations
-
 import hashlib
 import shlex
 import socket

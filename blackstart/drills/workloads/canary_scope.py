@@ -1,7 +1,5 @@
 """Decide which canaries a drill runs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import PurePosixPath

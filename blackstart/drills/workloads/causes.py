@@ -1,7 +1,5 @@
 """Name the settings that explain lost writes: those that discard flushes on a crashed machine."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property, partial
 from pathlib import PurePosixPath

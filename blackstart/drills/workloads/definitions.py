@@ -1,7 +1,5 @@
 """The two kinds of workload, and the validation of a scenario's arguments for them."""
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import Callable, Collection, Iterable, Sequence

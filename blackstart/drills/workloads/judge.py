@@ -1,7 +1,5 @@
 """Evaluate what workloads have recorded. As in Jepsen, only an acknowledged write can be lost."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

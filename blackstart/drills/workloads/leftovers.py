@@ -1,7 +1,5 @@
 """Remove the canaries' directories that killed drills have left, for ``blackstart recover``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One workload in one drill: its calls, its acknowledged writes, and its result."""
 
-from __future__ import annotations
-
 import inspect
 import threading
 import uuid

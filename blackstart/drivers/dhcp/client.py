@@ -5,8 +5,6 @@ machine's, and it releases every lease. An OFFER does not bind a server (RFC 213
 listing the servers takes no address from the pool.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import re

@@ -1,7 +1,5 @@
 """Test addresses from this computer's interface on the network of DHCP clients."""
 
-from __future__ import annotations
-
 import socket
 import time
 from pathlib import Path

@@ -3,8 +3,6 @@
 A malformed option counts as absent, because clients ignore it too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
 

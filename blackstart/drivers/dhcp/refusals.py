@@ -1,7 +1,5 @@
 """Listens for the DHCPNAK messages that servers broadcast to other clients. It sends nothing."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from blackstart.drivers.dhcp.client import (

@@ -4,8 +4,6 @@ The settings are under ``dhcp:`` in its configuration. ``leases.json`` holds bot
 reservations (see internal/dhcpd in its source).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ Only statements that assign addresses are interpreted. All others must be known 
 mistyped keyword cannot hide a declaration.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network

@@ -4,8 +4,6 @@ Only options that assign addresses are read. Typos need no handling, because dns
 with an unknown option.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

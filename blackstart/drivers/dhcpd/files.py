@@ -1,7 +1,5 @@
 """A cache of remote configuration files that records which files a parser still needs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

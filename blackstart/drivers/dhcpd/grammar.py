@@ -6,8 +6,6 @@ warns about errors and continues. Here each of them raises, because a skipped en
 as a missing one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Parse Kea's DHCPv4 configuration and lease file (Kea Administrator Reference Manual)."""
 
-from __future__ import annotations
-
 import csv
 import json
 import posixpath

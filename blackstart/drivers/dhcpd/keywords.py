@@ -5,8 +5,6 @@ other word is a typo that may hide a declaration. Sources: confpars.c (``parse_s
 (``parse_executable_statement``), stables.c (``server_options``), dhcpd.conf(5), dhcp-eval(5).
 """
 
-from __future__ import annotations
-
 
 def _word_set(text: str) -> frozenset[str]:
     return frozenset(text.split())

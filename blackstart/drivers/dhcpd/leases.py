@@ -4,8 +4,6 @@ The last record of each address and each name is the valid one. An update of a h
 deletion followed by a new entry (dhcpd.leases(5); server/db.c of ISC DHCP 4.4.3-P1).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

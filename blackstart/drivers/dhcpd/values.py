@@ -1,7 +1,5 @@
 """Parse the values of single statements in ISC dhcpd's files, raising ``Malformed``."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from ipaddress import AddressValueError, IPv4Address

@@ -1,7 +1,5 @@
 """The ``HypervisorDriver`` for Incus."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -8,8 +8,6 @@ Pitfalls:
   the host's neighbour table, not facts from inside the guest.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

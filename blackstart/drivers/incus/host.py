@@ -4,8 +4,6 @@ Incus' output is immediately reduced to records, one per line: an instance's con
 secrets (cloud-init, environment), and ``blackstart look`` saves what remains.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Power control over IPMI 2.0 (RMCP+). Each request runs in a subprocess (``session.py``)."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

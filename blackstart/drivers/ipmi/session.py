@@ -10,8 +10,6 @@ console (Serial over LAN, IPMI 2.0, section 15) goes to standard output until st
 closed, also because the caller has died.
 """
 
-from __future__ import annotations
-
 import json
 import select
 import sys

@@ -1,7 +1,5 @@
 """Read the domains of a libvirt host: which ones autostart, and what they need to start."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The ``HypervisorDriver`` for libvirt."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import get_args

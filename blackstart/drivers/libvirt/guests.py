@@ -13,8 +13,6 @@ Pitfalls:
 - Autostart is tried once per boot: a guest whose disk is not available yet stays off.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

@@ -5,8 +5,6 @@ A script that cannot be executed, or that fails, keeps every guest from starting
 running ones when libvirt itself is restarted.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 from blackstart.drivers.base import CommandRunner

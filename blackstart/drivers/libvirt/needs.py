@@ -6,8 +6,6 @@ image. ``named WORD FILE`` says that a file mentions a resource, followed by ``m
 creates an interface.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ MAAS' authentication errors are never passed on: its response to a wrong signatu
 expected one, which is the secret itself.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import time

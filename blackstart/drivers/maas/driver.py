@@ -8,8 +8,6 @@ Pitfalls of this API:
   ``ipaddresses/``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

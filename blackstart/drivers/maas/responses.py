@@ -3,8 +3,6 @@
 Field names and types follow the vendor's schema (OpenAPI of 3.6.5).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import wraps

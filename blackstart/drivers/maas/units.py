@@ -4,8 +4,6 @@ MAAS reports a service as unknown until its monitor has checked it. That takes 3
 and minutes if the monitor hangs. The snap has no unit per service, so its states stay unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

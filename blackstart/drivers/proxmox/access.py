@@ -6,8 +6,6 @@ a privilege propagates and 0 if it holds only for the path itself (pve-access-co
 RPCEnvironment.pm).
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

@@ -6,8 +6,6 @@ phrase. 595 and 596 are the proxy's own codes for a node that it cannot reach, a
 (pve-http-server, AnyEvent.pm).
 """
 
-from __future__ import annotations
-
 import queue
 import threading
 import time

@@ -1,7 +1,5 @@
 """List guest backups and read their configurations through the Proxmox VE API."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import partial

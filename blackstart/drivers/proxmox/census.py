@@ -1,7 +1,5 @@
 """List the guests and cluster members that an inventory omits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -4,8 +4,6 @@ The API filters lists instead of refusing: a token without the privilege gets an
 empty list is trusted only if the token may see everything.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Build the drivers for Proxmox VE, and the doctor's tests of its API."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial

@@ -8,8 +8,6 @@ Pitfalls of this API:
 - A POST that returns 200 has only queued a task; the task's exit status is the result.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 from collections.abc import Callable, Mapping

@@ -3,8 +3,6 @@
 It imports the rest of the package, and with it an HTTP library, only for a site with ``proxmox:``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drivers.endpoint_results import Question

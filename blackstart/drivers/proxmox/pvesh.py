@@ -5,8 +5,6 @@ which ``pvesh.pl`` runs there. pvesh has no status codes: it may print an error 
 and it prints warnings beside a good answer. A request has succeeded when its output ends in JSON.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """The GET requests that make up a snapshot of Proxmox VE, each with its path."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any

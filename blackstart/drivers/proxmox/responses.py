@@ -3,8 +3,6 @@
 Field names and types follow the vendor's schema (``apidoc.js`` of 9.1).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager

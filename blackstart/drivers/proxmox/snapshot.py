@@ -5,8 +5,6 @@ configurations, and finally follow-ups that earlier responses made necessary. Th
 round run in parallel, within the remaining time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ Only GET is used. A token that may not see everything is rejected, because an em
 like a cluster without guests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial

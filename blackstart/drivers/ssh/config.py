@@ -4,8 +4,6 @@ Only hosts on the command line are resolved this way. An inventory holds the res
 does not depend on a file that can change unnoticed.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

@@ -5,8 +5,6 @@ only the inventory counts. fabric would also accept and store any unknown host k
 (``AutoAddPolicy``); here a key that is not in the declared known_hosts file is refused.
 """
 
-from __future__ import annotations
-
 import logging
 import shlex
 import socket

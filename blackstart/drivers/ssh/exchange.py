@@ -1,7 +1,5 @@
 """Run one command on one ssh channel, and collect its output and exit status within a timeout."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 

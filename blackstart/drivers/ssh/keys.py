@@ -4,8 +4,6 @@ paramiko's own logic cannot use an agent other than ``SSH_AUTH_SOCK``, nor pick 
 a key file that has a passphrase. OpenSSH does both.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import socket

@@ -4,8 +4,6 @@ paramiko's own parser fails at the first ``@revoked`` or ``@cert-authority`` lin
 files that are valid for OpenSSH, and it ignores revocations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """The persistent ssh connection to one host, on which sessions and TCP forwardings are opened."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

@@ -1,7 +1,5 @@
 """The errors for a refused login, and the pause after one. This does not import paramiko."""
 
-from __future__ import annotations
-
 from blackstart.errors import Unreachable
 
 PERSISTENT_REFUSALS = 3

@@ -5,8 +5,6 @@ is lost. A process that cannot be killed (in an uninterruptible read from a dead
 behind; the wait on this side has its own timeout.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 import socket

@@ -1,7 +1,5 @@
 """Present an ssh forwarding as a real socket, which TLS and dnspython need."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The part of ``PowerControl`` that all power switches share."""
 
-from __future__ import annotations
-
 import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The owner's own shell commands for ``off``, ``on`` and ``status``, run on this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drivers.base import PowerState

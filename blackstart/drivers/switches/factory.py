@@ -1,7 +1,5 @@
 """Creates the driver for each power switch of an inventory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from blackstart.drivers.switches.base import PowerOutletDriver

@@ -4,8 +4,6 @@ An agent that is started without arguments reads ``name=value`` lines from its s
 secret appears on its command line. No agent has a timer that restores the power.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ No confirmation is read. The drill observes that the node stops responding and t
 key press would not prove. Requests go to the controlling terminal, because pytest captures output.
 """
 
-from __future__ import annotations
-
 import os
 
 from blackstart.drivers.base import BackOn, PowerState

@@ -1,7 +1,5 @@
 """Captures the end of a local program's output in a limited amount of memory."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,7 +1,5 @@
 """The plain HTTP requests that smart plugs accept."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Runs a local program that operates a power switch, or reboots a machine."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

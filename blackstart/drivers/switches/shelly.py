@@ -4,8 +4,6 @@ Both have a one-shot timer that flips the output back, so one request cuts and r
 See https://shelly-api-docs.shelly.cloud/ (``/relay/N``, and the ``PowerOutletDriver`` component).
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -5,8 +5,6 @@ it. Older versions count as having no timer: a ``Backlog`` with a ``Delay`` is d
 ``Backlog``. See ``CmndTimedPower`` in Tasmota's ``support_command.ino``.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The dead-man timer on one host; ``blackstart.drills.safety.deadman`` installs it there."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 Resetting the rack removes it.
 """
 
-from __future__ import annotations
-
 MARK = "/var/lib/blackstart-incident"
 """The marker file, on the last declared machine; it contains ``INCIDENT@DRIFT``."""
 

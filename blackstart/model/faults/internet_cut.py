@@ -1,7 +1,5 @@
 """What a plan knows about a host that loses the internet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import ip_address, ip_network
 

@@ -5,8 +5,6 @@ do not count: the dead-man timer undoes the latter on the host itself. No patter
 script, so a custom fault can also declare ``cuts_network=True``.
 """
 
-from __future__ import annotations
-
 import re
 
 

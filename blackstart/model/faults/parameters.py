@@ -4,8 +4,6 @@ Each row of the fault table lists its parameters. A value is a number, or a tupl
 both cases, more is stronger.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The messages that blackstart exchanges with the practice rack's emulated UPS."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Literal
 

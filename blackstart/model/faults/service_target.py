@@ -1,7 +1,5 @@
 """The target of a fault that breaks one service."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal, get_args
 

@@ -1,7 +1,5 @@
 """Parse and validate ``--set NAME=VALUE``, which overrides a parameter of the selected faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from blackstart.model.faults.parameters import BY_NAME, Value

@@ -1,7 +1,5 @@
 """Estimate how long a fault stalls its clients, which is longer than its nominal duration."""
 
-from __future__ import annotations
-
 from blackstart.pace import paced
 
 CONFIRMATION_S = paced(10.0)

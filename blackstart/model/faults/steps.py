@@ -4,8 +4,6 @@ A step provides its shell commands, and its effect on a simulated host. By defau
 remembers a change until its undo has run, which is all that most faults need.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol

@@ -1,7 +1,5 @@
 """The strength of a drill's fault: the values of its parameters, and what they do not prove."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ Guards, judgements and the inventory look up this table and never compare fault 
 needs a module and a row here. A custom fault registers its own row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Literal

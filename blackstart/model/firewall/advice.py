@@ -1,7 +1,5 @@
 """Say how to save firewall rules without locking the owner out or breaking the next boot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

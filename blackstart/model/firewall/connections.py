@@ -1,7 +1,5 @@
 """Choose the connections with which two sets of firewall rules are compared. None is ever made."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Translate a table of ``iptables -S`` or iptables-save(8) into rules to evaluate."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import partial

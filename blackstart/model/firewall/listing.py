@@ -1,7 +1,5 @@
 """Classify rules by their text, as nft(8) and iptables-save(8) list them, and combine listings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

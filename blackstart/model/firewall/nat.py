@@ -1,7 +1,5 @@
 """Find where port forwarding sends a packet."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from blackstart.model.firewall.rules import (

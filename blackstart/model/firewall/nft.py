@@ -1,7 +1,5 @@
 """Translate ``nft -j list ruleset`` into rules that can be evaluated (libnftables-json(5))."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

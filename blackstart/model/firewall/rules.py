@@ -4,8 +4,6 @@ A condition that is not understood may be true or false, so the result is the se
 verdicts. Callers draw conclusions only from a set with one member.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address

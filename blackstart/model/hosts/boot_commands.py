@@ -1,7 +1,5 @@
 """The commands that a host's custom scripts run at boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from blackstart.model.hosts.units import LoadedSystemdUnit

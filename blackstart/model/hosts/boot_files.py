@@ -1,7 +1,5 @@
 """Integrity of the files that a boot loads: kernel, initrd, and GRUB's core image."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

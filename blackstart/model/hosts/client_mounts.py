@@ -3,8 +3,6 @@
 The table comes from procfs, so reading it neither contacts a server nor triggers an automount.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Storage settings under which a successful fsync does not make a write durable."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from blackstart.model.values.observed import Record

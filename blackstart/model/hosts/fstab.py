@@ -3,8 +3,6 @@
 Types and options are those of mount(8), systemd.mount(5), nfs(5), mount.cifs(8) and mount.ceph(8).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from ipaddress import ip_address

@@ -8,8 +8,6 @@ period, and none of the user's files is read. Only SIGKILL ends a process that w
 server (nfs(5) on ``intr``), so the timeout uses that.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 from enum import StrEnum

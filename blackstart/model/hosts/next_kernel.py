@@ -1,7 +1,5 @@
 """Determines which of a host's kernels boots next."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.hosts.boot import KernelReleases

@@ -1,7 +1,5 @@
 """Parses the kernel's log line about an OOM kill (mm/oom_kill.c)."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.hypervisors.guest_tools import GuestId

@@ -1,7 +1,5 @@
 """Running containers of Podman, and what starts them at boot."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Record, stored_keys
 
 

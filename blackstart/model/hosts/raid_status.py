@@ -1,7 +1,5 @@
 """Parse the status of md arrays (md(4)) and of storage pools."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

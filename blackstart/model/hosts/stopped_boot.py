@@ -1,7 +1,5 @@
 """Recognises from serial console output that a boot has stopped and needs manual action."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.runtime.redaction import mask_and_shorten

@@ -1,7 +1,5 @@
 """Choose the host that queries each UPS, and correct the status that it reports."""
 
-from __future__ import annotations
-
 from blackstart.model.site.inventory import Inventory
 
 

@@ -1,7 +1,5 @@
 """Decide which guests without a login can be entered through their node."""
 
-from __future__ import annotations
-
 from blackstart.model.faults.parameters import UNITS
 from blackstart.model.faults.table import kind_of
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of

@@ -1,7 +1,5 @@
 """Determines a guest's IP address from its hypervisor's data and from MAAS reservations."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Maps between guests in the inventory and their ids and tools on a hypervisor."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Parses the NIC and IP address settings in a guest's Proxmox VE configuration."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Literal

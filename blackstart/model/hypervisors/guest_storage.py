@@ -1,7 +1,5 @@
 """Checks whether a node can use the storages that hold a guest's volumes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal
 

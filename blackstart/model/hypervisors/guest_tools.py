@@ -5,8 +5,6 @@ Each hypervisor has a description here in the model, without I/O, and a folder i
 list is closed: a journal can name only these tools.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.hypervisors.hypervisor import (

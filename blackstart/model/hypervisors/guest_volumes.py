@@ -3,8 +3,6 @@
 See qm.conf(5) and pct.conf(5). Unused disks (``unused0``) are not opened.
 """
 
-from __future__ import annotations
-
 import re
 from ast import literal_eval
 from collections.abc import Iterator, Mapping

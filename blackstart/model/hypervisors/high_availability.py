@@ -3,8 +3,6 @@
 Checks and guards share these rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Literal
 

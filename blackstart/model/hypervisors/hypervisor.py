@@ -5,8 +5,6 @@ restored guest gets another one. So a guest is recognised by the MAC address of 
 which stays the same and is in its configuration.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The description of libvirt: a connection for each of its drivers, and the virsh(1) commands."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

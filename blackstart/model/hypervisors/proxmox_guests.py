@@ -1,7 +1,5 @@
 """The description of Proxmox VE: the qm(1) and pct(1) commands, and the guests' start order."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Literal
 

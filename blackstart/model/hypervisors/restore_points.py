@@ -1,7 +1,5 @@
 """Decides which backups can be restored, as far as their storage reports."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume

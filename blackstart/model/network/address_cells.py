@@ -3,8 +3,6 @@
 A DHCP host entry that matches by host name or client identifier is not judged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import chain
 from typing import Any

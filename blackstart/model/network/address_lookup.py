@@ -1,7 +1,5 @@
 """Resolves names to addresses using every source that was read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv6Address
 

@@ -4,8 +4,6 @@ The owner of an address is taken from the inventory, the hosts and guest agents,
 configurations or the neighbour tables, in that order.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from enum import IntEnum, StrEnum

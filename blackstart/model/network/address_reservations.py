@@ -4,8 +4,6 @@ MAAS writes each reservation to ``dhcpd.conf`` before it adds the entry to the r
 entry survives a restart although it also appears in the lease file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address, ip_network
 

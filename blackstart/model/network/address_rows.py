@@ -1,7 +1,5 @@
 """Builds the address book from facts: a row for each machine, and records without an owner."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@ A host entry may be in the configuration, in the lease file or in both: MAAS wri
 reservation to ``dhcpd.conf`` and also adds it over OMAPI. Only the resulting address matters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What is observed of DHCP clients around an outage. Times are on the drill's clock."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Compares a name's AAAA records before and after a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from ipaddress import IPv6Address, IPv6Network

@@ -1,7 +1,5 @@
 """The lease time that a DHCP outage must exceed."""
 
-from __future__ import annotations
-
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.durations import format_duration
 

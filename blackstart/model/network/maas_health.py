@@ -4,8 +4,6 @@ These states can be minutes old. So where blackstart probes a service as a clien
 decides, and MAAS's state only explains a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from blackstart.model.network.maas_facts import MaasRackController, MaasRackService

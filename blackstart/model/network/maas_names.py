@@ -1,7 +1,5 @@
 """Compare the names that MAAS's DNS server resolves with the records in MAAS's API."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 from itertools import zip_longest

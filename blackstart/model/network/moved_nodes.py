@@ -1,7 +1,5 @@
 """Find in a DHCP server's leases that a silent node has come back at another address."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Most nodes have a static address, or get it from a router that blackstart cannot
 only inform. A row decides a verdict if a DHCP server that was read assigns the node's address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address, ip_network
 

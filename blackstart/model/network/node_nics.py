@@ -4,8 +4,6 @@ An address counts as leased if it has a lifetime, and as static if the saved con
 BusyBox's DHCP client sets no lifetime, so its addresses are unconfirmed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -3,8 +3,6 @@
 An option that has vanished or no longer works is a loss. A change that works is a warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -5,8 +5,6 @@ zone that begins inside a smaller subnet, but does not reliably test the zone af
 versions merge the zones of overlapping subnets.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network

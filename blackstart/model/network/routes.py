@@ -1,7 +1,5 @@
 """Routes and policy rules with all their attributes, as ``ip -j`` lists them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

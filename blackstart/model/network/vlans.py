@@ -1,7 +1,5 @@
 """Compares the VLANs that are configured for the next boot with those that bridges carry now."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.model.hosts.network import BridgePortVlans, InterfaceConfig, Nic

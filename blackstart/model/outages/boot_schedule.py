@@ -4,8 +4,6 @@ Times are seconds since power returned. They are based on measurements from earl
 any, they are lower bounds from the configured delays alone.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Mapping
 from dataclasses import dataclass, field

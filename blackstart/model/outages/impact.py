@@ -1,7 +1,5 @@
 """Compute what an operation takes down. Checks, guards, plans and the forecast all use this."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol

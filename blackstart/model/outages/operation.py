@@ -1,7 +1,5 @@
 """The operation that a user plans (a reboot, a cold start or an upgrade)."""
 
-from __future__ import annotations
-
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 

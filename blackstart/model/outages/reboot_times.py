@@ -1,7 +1,5 @@
 """The time that a node took for each half of a reboot, as a drill records it."""
 
-from __future__ import annotations
-
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 

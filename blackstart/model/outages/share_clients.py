@@ -5,8 +5,6 @@ A blast radius lists each as ``shares/HOST``, which stands for whatever that hos
 The outage of the NAS does not count against the budgets of such a host's services and guests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.outages.subjects import mounts_to_probe

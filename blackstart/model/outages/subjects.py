@@ -1,7 +1,5 @@
 """Subjects: the things that are probed, named like ``node/pve1`` or ``dns/dns2``."""
 
-from __future__ import annotations
-
 from typing import Literal
 from urllib.parse import urlsplit
 

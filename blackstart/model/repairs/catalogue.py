@@ -1,7 +1,5 @@
 """Look up the kinds of change that a fix makes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from importlib import import_module

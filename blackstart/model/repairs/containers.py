@@ -3,8 +3,6 @@
 A running Compose job looks like a service, and a restart policy would repeat it.
 """
 
-from __future__ import annotations
-
 from shlex import join
 
 from blackstart.model.repairs.kind import FixKind, Proof

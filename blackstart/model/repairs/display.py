@@ -1,7 +1,5 @@
 """Format a suggestion for display. Every view uses these, so no ``fix:`` lacks its assumption."""
 
-from __future__ import annotations
-
 from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
 from blackstart.model.results.fix_text import changing_commands
 from blackstart.model.results.fixes import FIX, for_pasting, label_of, with_condition

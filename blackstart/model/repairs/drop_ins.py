@@ -5,8 +5,6 @@ directory. A retry does not help after an exit status that is listed in
 ``RestartPreventExitStatus=``; the drop-in clears that list only for ``ssh.service``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from blackstart.model.repairs.files import create_file_commands, unique_name

@@ -1,7 +1,5 @@
 """The commands with which fixes write files. Each can be repeated."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from shlex import join, quote

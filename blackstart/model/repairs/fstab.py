@@ -4,8 +4,6 @@ An entry is found by its mount point and type, because its line number may have 
 that the fix is pasted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from shlex import join

@@ -1,7 +1,5 @@
 """Fixes that start a guest or set one of its options. Each runs on the guest's hypervisor."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from shlex import quote
 

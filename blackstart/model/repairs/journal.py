@@ -1,7 +1,5 @@
 """The command that keeps the journal across reboots."""
 
-from __future__ import annotations
-
 from blackstart.model.repairs.files import create_file_commands, unique_name
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect

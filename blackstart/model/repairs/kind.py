@@ -1,7 +1,5 @@
 """The kinds of change that a fix may make, and the proof that each needs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

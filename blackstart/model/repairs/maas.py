@@ -1,7 +1,5 @@
 """Fixes for the settings, reservations and DNS records of MAAS."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 

@@ -6,8 +6,6 @@ A lost setting is applied before it is saved, so that one which the kernel rejec
 ``nmcli connection modify`` also saves any temporary changes that the profile already has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import ip_interface
 from shlex import join, quote

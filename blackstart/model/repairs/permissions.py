@@ -1,7 +1,5 @@
 """Fixes that change the mode of a file."""
 
-from __future__ import annotations
-
 from shlex import quote
 
 from blackstart.model.repairs.kind import FixKind, Proof

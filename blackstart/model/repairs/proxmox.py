@@ -3,8 +3,6 @@
 Proxmox VE refuses to replace the EFI disk of a protected guest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from shlex import quote
 

@@ -5,8 +5,6 @@ empty list is believed. A store's content is filtered by volume (PVE::Storage, c
 only those who may change a disk, a backup or a snippet see it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 

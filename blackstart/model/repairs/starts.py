@@ -3,8 +3,6 @@
 A service that starts without its data may create an empty database, or mirror an empty directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.repairs.catalogue import kinds_of

@@ -4,8 +4,6 @@ Versions up to 0.6.0 stored untested commands as text. Version 0.7.0 stored test
 data, of which some guessed what the owner meant.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

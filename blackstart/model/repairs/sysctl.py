@@ -1,7 +1,5 @@
 """Fixes that set kernel parameters."""
 
-from __future__ import annotations
-
 from blackstart.model.repairs.files import create_file_commands, unique_name
 from blackstart.model.repairs.kind import NOT_TEMPORARY, FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect

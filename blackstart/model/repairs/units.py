@@ -5,8 +5,6 @@ A service counts as ordinary by its name, its commands and its ordering. Nested 
 wants it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Fixes for the nodes and workloads of Kubernetes."""
 
-from __future__ import annotations
-
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.results.fixes import Fix, FixEffect
 

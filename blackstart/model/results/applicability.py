@@ -4,8 +4,6 @@ Such checks still run, and are shown with the user's reason. ``ssh: none`` on a 
 such entry for every check that needs a login there.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

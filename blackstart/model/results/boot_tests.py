@@ -1,7 +1,5 @@
 """The last test of a host's boot, and what has changed since."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Literal
 

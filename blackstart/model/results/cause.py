@@ -1,7 +1,5 @@
 """Root causes that several findings share, such as an unreachable host or an inactive storage."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

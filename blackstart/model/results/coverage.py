@@ -1,7 +1,5 @@
 """The summary of a comparison that every method prints: what came back, and what is unknown."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import Field, SerializerFunctionWrapHandler, model_serializer

@@ -1,7 +1,5 @@
 """What a drill reports about each DHCP server, besides its verdicts."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Record
 
 STEP = "dhcp.observed"

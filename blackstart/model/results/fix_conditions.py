@@ -3,8 +3,6 @@
 They are looked up by name, so that this also applies to the fixes that earlier versions stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 _RUNS_NOW = "if it should run now, and nothing has replaced it"

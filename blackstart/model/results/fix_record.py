@@ -1,7 +1,5 @@
 """Keep the fields of a ``Fix`` in a record, and in that record's JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any

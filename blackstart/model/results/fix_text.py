@@ -5,8 +5,6 @@ an editor, a placeholder, and commands that can split a cluster or destroy data 
 ``Fix.parse`` instead of this module.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

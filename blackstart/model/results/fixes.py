@@ -3,8 +3,6 @@
 Code that suggests a change creates it from a ``FixKind`` in ``blackstart.model.repairs``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

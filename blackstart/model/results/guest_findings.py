@@ -1,7 +1,5 @@
 """Reconciles the checks of guests with the comparison of their hypervisor's states."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool

@@ -1,7 +1,5 @@
 """What a drill found when it compared a host before and after the fault, as reports show it."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from pydantic import SerializerFunctionWrapHandler, model_serializer

@@ -1,7 +1,5 @@
 """The one result of a test that ran several drills. Each of their journals has a copy."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 
 from blackstart.model.results.verdict import Verdict

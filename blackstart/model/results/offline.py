@@ -1,7 +1,5 @@
 """What a drill found while a host had no internet."""
 
-from __future__ import annotations
-
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 

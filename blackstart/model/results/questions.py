@@ -1,7 +1,5 @@
 """The questions that an owner asks after an outage, and the items that answer them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from blackstart.model.results.verdict import Judgement, Verdict

@@ -1,7 +1,5 @@
 """Whether a host or API of the inventory is reachable, and how to fix it if not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

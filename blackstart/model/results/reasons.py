@@ -4,8 +4,6 @@ The values are the names of judgements in journals and reports. ``docs/reference
 them.
 """
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """What is known now about the next run of a scheduled drill."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Record
 
 

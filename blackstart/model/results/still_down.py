@@ -1,7 +1,5 @@
 """What was down when a drill ended, as its journal records it."""
 
-from __future__ import annotations
-
 from blackstart.model.results.fix_record import RecordWithFix
 
 STEP = "drill.still-down"

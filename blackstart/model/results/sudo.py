@@ -1,7 +1,5 @@
 """Add sudo to the commands in a fix."""
 
-from __future__ import annotations
-
 from blackstart.model.results.fixes import Fix
 from blackstart.model.site.inventory import Inventory
 

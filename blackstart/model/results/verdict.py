@@ -4,8 +4,6 @@ Missing data is never a pass, as with Jepsen's ``unknown``: every outage behind 
 gap in its monitoring.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from operator import not_

@@ -1,7 +1,5 @@
 """The ``canaries:`` section of the inventory."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import AfterValidator

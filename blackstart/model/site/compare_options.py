@@ -1,7 +1,5 @@
 """The inventory's ``compare:`` section: limits on reading a host's state."""
 
-from __future__ import annotations
-
 from blackstart.model.site.sections import FileReference, InventorySection, Label, Path, Port
 
 

@@ -1,7 +1,5 @@
 """One entry of ``may_break:``: the permission to inject a fault, and how strong it may be."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import date

@@ -1,7 +1,5 @@
 """Build the ``blackstart inventory allow`` command that gives a host the consent it lacks."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from datetime import date, timedelta

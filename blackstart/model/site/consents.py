@@ -4,8 +4,6 @@ A user with such a consent would believe that the fault is drilled, although no 
 it. The rules are pure functions over the raw document, as in ``blackstart.model.site.references``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from blackstart.model.faults.parameters import BY_NAME, PROTOCOLS, UNITS, Value

@@ -3,8 +3,6 @@
 The rules are pure functions over the raw document, as in ``blackstart.model.site.references``.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ Rules work on the raw document instead of the validated model, so that they can 
 reference in one place even when an address is invalid in another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The inventory says so in two ways: with ``host:`` in an entry that blackstart pr
 a Compose project), and with ``runs:`` on the host, for a service that has no such entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

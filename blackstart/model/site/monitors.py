@@ -1,7 +1,5 @@
 """The inventory's ``monitors:`` section."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Literal
 

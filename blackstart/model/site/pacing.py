@@ -1,7 +1,5 @@
 """Adapts an inventory to hosts that are slower than it was written for."""
 
-from __future__ import annotations
-
 from blackstart.model.outages.subjects import maas_budget_s
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.sections import InventorySection

@@ -1,7 +1,5 @@
 """Where each guest runs. In a cluster, that may differ from the node in the inventory."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.site.inventory import Guest, Inventory

@@ -1,7 +1,5 @@
 """The redundancy that an inventory declares: what backs up what, and how much must stay up."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from blackstart.model.outages.subjects import guest_hosting_subject, subject

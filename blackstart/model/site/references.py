@@ -4,8 +4,6 @@ The rules are pure functions over the raw document. They skip values of the wron
 model reports.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.hypervisors.guest_tools import (

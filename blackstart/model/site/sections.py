@@ -3,8 +3,6 @@
 Every error quotes the value (unless it may be a secret) and shows the correct form.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import time
 from ipaddress import IPv4Address, ip_address

@@ -1,7 +1,5 @@
 """Where a drill runs: on the real site, on twins of its machines, or in a simulation."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 TWIN_LIMITS = "A twin drill shows the software and the start order, not the hardware or the timing."

@@ -3,8 +3,6 @@
 Without it, a misspelt path would be noticed only when a drill fails because of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.site.document import (

@@ -5,8 +5,6 @@ separate one with the group's MAC (RFC 5798, 7.3: 00-00-5E-00-01-{VRID}). Such a
 same wherever it is, so it is compared separately and never as part of a machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """Messages and helpers for nodes with ``ssh: none``, which are watched but not read."""
 
-from __future__ import annotations
-
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """Compares two snapshots of a site, and decides which differences the inventory tolerates."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set

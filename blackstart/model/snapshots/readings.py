@@ -1,7 +1,5 @@
 """Defines the form in which the facts of two snapshots are compared."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Flattens the facts about MAAS, DHCP and DNS, so that two snapshots can be compared."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.network.dhcp_assignments import Assignments, fixed_addresses

@@ -1,7 +1,5 @@
 """Describe how long ago something happened."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 

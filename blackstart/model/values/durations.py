@@ -1,7 +1,5 @@
 """Parses and formats durations such as ``90s``, ``5min`` and ``2h30m``."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated
 

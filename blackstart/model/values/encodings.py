@@ -1,7 +1,5 @@
 """Handles Windows encodings, and the stray characters that come with text pasted from the web."""
 
-from __future__ import annotations
-
 import codecs
 import re
 import unicodedata

@@ -4,8 +4,6 @@ A dual-stack machine has one declared address; an address of the other family do
 it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address

@@ -1,7 +1,5 @@
 """Text with its file and line, so that evidence can cite it."""
 
-from __future__ import annotations
-
 from blackstart.model.values.observed import Record
 
 

@@ -1,7 +1,5 @@
 """Compare the texts of problems regardless of the measurements in them."""
 
-from __future__ import annotations
-
 import re
 
 _MEASUREMENT = re.compile(

@@ -3,8 +3,6 @@
 Nothing may be concluded from a fact without a value.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Makes text from hosts, users and their checks safe for a terminal."""
 
-from __future__ import annotations
-
 import re
 
 NOTHING = "(?!)"

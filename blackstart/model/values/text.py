@@ -1,7 +1,5 @@
 """Put numbers and lists of names into the words of a message."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 

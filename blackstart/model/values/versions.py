@@ -4,8 +4,6 @@ It is rpm's ordering. dpkg differs only in that it also compares the separators,
 ``553.el8`` after ``553.5.1.el8``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

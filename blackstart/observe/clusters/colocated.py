@@ -4,8 +4,6 @@ Other machines know a server only by its host and port. That is not enough on th
 containers share their inner port, and a standby shares the system identifier of its primary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 

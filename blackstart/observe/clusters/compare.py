@@ -1,7 +1,5 @@
 """Decide whether a cluster is as redundant as it was. This is pure, and names no vendor."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The interface of a kind of cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 

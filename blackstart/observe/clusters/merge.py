@@ -4,8 +4,6 @@ A member that cannot be read is judged by the reports of its peers. Those can be
 database's primary may list a dead replica for another minute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from blackstart.model.network.address_map import address_map

@@ -1,7 +1,5 @@
 """Identify the unit or container that runs a member, by the keys that faults use for services."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 Floating addresses and quorum stores need no such decision, because their members settle it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from blackstart.model.snapshots.cluster import (

@@ -1,7 +1,5 @@
 """Recognise a cold start that waits for quorum because too few machines are on. This is pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

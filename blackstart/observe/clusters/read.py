@@ -1,7 +1,5 @@
 """Read the views of a site's nodes and guests, over the logins that blackstart has anyway."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial

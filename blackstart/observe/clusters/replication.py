@@ -4,8 +4,6 @@ Each server reports itself, its source and the replicas that are connected to it
 peers is dormant, so it counts only if another machine names it, or if it was a member before.
 """
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Decide whether a cluster can lose some of its members now. This is pure, and names no vendor."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

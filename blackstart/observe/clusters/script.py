@@ -3,8 +3,6 @@
 A host that belongs to no cluster starts one process for the detection, and no other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 

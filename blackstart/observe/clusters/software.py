@@ -1,7 +1,5 @@
 """Detect the cluster software that no kind judges, so that it is listed as a gap."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from blackstart.linux.cgroups import GUEST, locate

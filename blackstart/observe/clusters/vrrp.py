@@ -4,8 +4,6 @@ keepalived reports an instance's state only in its log, unless it is made to wri
 no state for an instance whose script has failed since the start.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

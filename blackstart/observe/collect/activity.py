@@ -1,7 +1,5 @@
 """Read what is going on at a site just before an operation: tasks, work on hosts, and the UPS."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Find what a site's hosts run that the inventory omits (the "census"). Read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial

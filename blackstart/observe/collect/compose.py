@@ -4,8 +4,6 @@ The Docker engine is queried, not the Compose file: the running containers count
 file must not hide them.
 """
 
-from __future__ import annotations
-
 import json
 
 from blackstart.drivers.base import CommandRunner

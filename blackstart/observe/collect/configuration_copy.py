@@ -4,8 +4,6 @@ The archive is unpacked on its own host. Only files without secrets are transfer
 keys and names are kept.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import shlex

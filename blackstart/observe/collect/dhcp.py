@@ -6,8 +6,6 @@ MAAS' packages, or of Debian's isc-dhcp-server. Keys in the configuration do not
 A ``dhcpd.conf`` of more than 3 MiB is not read.
 """
 
-from __future__ import annotations
-
 import base64
 import shlex
 import zlib

@@ -1,7 +1,5 @@
 """Read the hosts' addresses with their lifetimes, and what their DHCP clients have logged."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Listen for DHCP offers ahead of a snapshot, of which listening is the longest part."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from concurrent.futures import Future
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A server's configuration is located from its process. For a server in a Docker c
 are read inside that container.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

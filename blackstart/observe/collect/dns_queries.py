@@ -1,7 +1,5 @@
 """Query one DNS server for every declared name and guest address, at a limited rate."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Literal

@@ -1,7 +1,5 @@
 """Read the settings that can explain a host's lost writes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drivers.base import CommandRunner

@@ -1,7 +1,5 @@
 """Find out whether the jump host of an ssh login is a given host, or one of its guests."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Read a k3s cluster: its nodes, and the health of each of its servers."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from blackstart.drivers.base import CertificateReader, K3sClientProtocol

@@ -1,7 +1,5 @@
 """Test a lease at each DHCP server whose inventory entry allows it."""
 
-from __future__ import annotations
-
 from blackstart.drivers.base import DhcpLeaseTesterProtocol
 from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """Describe the machine that the harness runs on, from /proc and without network traffic."""
 
-from __future__ import annotations
-
 import hmac
 import re
 import socket

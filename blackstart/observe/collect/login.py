@@ -1,7 +1,5 @@
 """Test whether a host accepts the login, and whether that user can read the facts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drivers.base import CommandRunner

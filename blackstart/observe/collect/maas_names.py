@@ -1,7 +1,5 @@
 """Query MAAS's DNS server for a sample of the names in its API, which nobody has to declare."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

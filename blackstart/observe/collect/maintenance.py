@@ -6,8 +6,6 @@ Formats: proc_locks(5), the kernel's dm-raid, zpool-status(8), btrfs-device(8),
 org.freedesktop.login1(5).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

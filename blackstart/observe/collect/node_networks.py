@@ -1,7 +1,5 @@
 """Read the nodes' interfaces for a command that takes no census."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from blackstart.drivers.base import CommandRunner

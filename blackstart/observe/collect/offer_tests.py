@@ -1,7 +1,5 @@
 """Test the name servers and gateways in a DHCP offer from the clients' network."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

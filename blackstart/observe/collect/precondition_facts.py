@@ -1,7 +1,5 @@
 """Read the facts that safety guards need from real hosts, in parallel."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

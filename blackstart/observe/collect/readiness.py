@@ -1,7 +1,5 @@
 """Read a site's ``HypervisorAndBmcFacts``, the facts that only checks need, in parallel."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial

@@ -5,8 +5,6 @@ before the text is written anywhere. A command may contain a secret in any form,
 that configure a network are kept.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping
 

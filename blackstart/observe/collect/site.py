@@ -1,7 +1,5 @@
 """Take a snapshot of the whole site, reading all parts in parallel."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ snapshots skip an unreachable endpoint, so that its timeout counts only once. Th
 processors, and would delay each other on slow hosts.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Collection, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """Add the state of undeclared guests and mounts to each snapshot of a drill."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Compares a discovered site with an existing inventory; missing entries become YAML to paste."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ The result permits no faults, refers to secrets without containing them, and has
 the user must decide something.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turns the guests of hypervisors that were read over ssh into inventory entries."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import chain, count

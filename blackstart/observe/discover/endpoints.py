@@ -1,7 +1,5 @@
 """Parses the API and host addresses that a user passes to ``discover``."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass

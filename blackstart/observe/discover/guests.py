@@ -1,7 +1,5 @@
 """Turns the guests of a Proxmox VE cluster into inventory entries, or says why it cannot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Turns hosts that were read over ssh into nodes, merging them with those that an API lists."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compare the ports on which the discovered hosts listen with the declared services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 

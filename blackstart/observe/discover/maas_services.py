@@ -1,7 +1,5 @@
 """Proposes the ``dns:`` and ``dhcp:`` entries for the servers that MAAS runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network

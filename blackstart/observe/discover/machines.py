@@ -1,7 +1,5 @@
 """Turns the machines in MAAS into nodes and guests, for a site without Proxmox VE."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass

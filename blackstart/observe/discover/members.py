@@ -1,7 +1,5 @@
 """Turns the members of a Proxmox VE cluster into nodes, with their addresses and certificates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any

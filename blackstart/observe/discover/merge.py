@@ -1,7 +1,5 @@
 """Adds missing entries to the text of an inventory, without changing any existing line."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """List the network mounts of a surveyed host, including automounts that are idle."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE

@@ -1,7 +1,5 @@
 """Formats names, YAML data and untrusted text for use in an inventory."""
 
-from __future__ import annotations
-
 import io
 import re
 import textwrap

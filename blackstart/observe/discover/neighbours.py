@@ -3,8 +3,6 @@
 Entries expire, so they enter an inventory only as suggestions for the user to confirm.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.model.hosts.survey import SshDiscoveredGuest

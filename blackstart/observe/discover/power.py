@@ -1,7 +1,5 @@
 """Generates an inventory's ``power:`` section from the UPS monitors of the discovered hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

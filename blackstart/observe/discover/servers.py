@@ -1,7 +1,5 @@
 """Find the DNS and DHCP servers of a discovered host, and propose the consent that they need."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Entries that are not certain are written as comments.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds the hypervisors whose guests were not all read, so that no list looks complete."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The drivers with which ``doctor`` tests each endpoint of an inventory separately."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

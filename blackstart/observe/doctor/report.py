@@ -1,7 +1,5 @@
 """Formats the results of ``doctor`` for the terminal and as JSON."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

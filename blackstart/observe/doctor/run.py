@@ -1,7 +1,5 @@
 """Tests every endpoint of an inventory in parallel."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The accumulator to which each subject adds its differences."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """What a comparison knows about a drill's fault."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 CLOCK_ERROR_S = 2.0

@@ -1,7 +1,5 @@
 """Load the host states of version 0.6.0 and earlier, which kept an error's kind in its text."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.values.observed import StateReadErrorKind

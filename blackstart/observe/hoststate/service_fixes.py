@@ -1,7 +1,5 @@
 """Choose between a command and advice for a service, by what two states show about it."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.repairs.drop_ins import retry_start

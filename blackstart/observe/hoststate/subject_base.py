@@ -1,7 +1,5 @@
 """What a subject consists of, and helpers for its parser."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Mapping

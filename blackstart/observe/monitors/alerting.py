@@ -1,7 +1,5 @@
 """Decide whether an outage would have reached the owner, without any I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field

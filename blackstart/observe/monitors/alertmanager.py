@@ -1,7 +1,5 @@
 """Read Alertmanager's routing and counters, and create and end a drill's silence."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -4,8 +4,6 @@
 names are assigned to no machine, so they can only cause a warning.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Compare the monitors after an outage with their baseline, without any I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Parse the labels and metrics of a monitor, and remove credentials from them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """What every monitor is reduced to. Times are Unix times on this computer's clock."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

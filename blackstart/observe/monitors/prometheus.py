@@ -4,8 +4,6 @@ If relabelling drops or renames ``probe_success``, only the scrape of the prober
 the result of its probe.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import time

@@ -3,8 +3,6 @@
 Prometheus returns expressions in a canonical form, so these patterns need not cover all of PromQL.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Find a site's monitors, read them, and assign what they watch to nodes and guests."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

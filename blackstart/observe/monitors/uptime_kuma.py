@@ -4,8 +4,6 @@ It has no timestamps. A test changes a monitor's response time or uptime, so a c
 reads proves a test after the first of them.
 """
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """Read the monitors until their comparison is final."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 

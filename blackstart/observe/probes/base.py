@@ -4,8 +4,6 @@ A probe that cannot send must not look like a target that is down: a gap in moni
 an outage, or hide one.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import ssl

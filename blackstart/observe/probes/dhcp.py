@@ -5,8 +5,6 @@ write its lease file still makes offers; only a real lease shows that (``drivers
 if the inventory allows it).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 

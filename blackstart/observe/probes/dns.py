@@ -9,8 +9,6 @@ answers are not authoritative (RFC 1035, AA), so every few seconds the probe als
 that cannot be cached.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -4,8 +4,6 @@ Each request uses a new connection, as a new client would. TLS is verified, and 
 followed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import ssl

@@ -5,8 +5,6 @@ machine, so with one socket per request (icmplib's ``async_ping``) the work woul
 quadratically. Without privileges, ``net.ipv4.ping_group_range`` (icmp(7)) must allow the group.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Probes that run a command or use a jump host, where ICMP sockets do not reach a host."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 The request needs a login and the database, unlike MAAS's web page, which nginx serves by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ The probe uses the existing connection to the host. A hung mount must not accumu
 each mount has at most one pending request, and all mounts of a host share a rate limit.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Probe some subjects of a site once, outside a drill's measurements."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from blackstart.drivers.base import SiteDrivers

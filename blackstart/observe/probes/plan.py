@@ -1,7 +1,5 @@
 """Build the probes for an inventory."""
 
-from __future__ import annotations
-
 import math
 import shutil
 import time

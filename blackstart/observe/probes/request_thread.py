@@ -1,7 +1,5 @@
 """Run a probe's blocking requests one at a time, without a queue."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -6,8 +6,6 @@ as fit into one timeout, it is skipped and counted, never queued. After a pause 
 there are missing samples (``blackstart.model.outages.samples.gaps``), not a burst of late ones.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import math

@@ -6,8 +6,6 @@ logins. So port 22, declared ssh ports, and every server that sends an ssh banne
 4.2) are refused.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@
 allow such a container to go down together with another service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Find which services of a site depend on which, from the observed connections."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Read the units, containers and processes of a host in one round trip."""
 
-from __future__ import annotations
-
 import shlex
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence

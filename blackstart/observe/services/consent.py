@@ -1,7 +1,5 @@
 """Decide whether ``units:`` and ``exclude_units:`` allow a fault on the services of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Describe the containers of Docker and Podman as services."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

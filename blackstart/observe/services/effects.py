@@ -4,8 +4,6 @@ A container that is deleted when it stops (``--rm``) cannot be brought back, unl
 A unit may therefore recreate its own Podman container.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from blackstart.model.faults.service_target import service_key

@@ -1,7 +1,5 @@
 """What a host runs, with the evidence of what each service is for."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

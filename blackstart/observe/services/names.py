@@ -4,8 +4,6 @@ Each pattern is matched against the start of a unit's name, a container's name a
 names of its processes, which the kernel cuts to 15 characters. A match ends at a word boundary.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """Decide whether stopping some services could cut a host's network, or blackstart's login."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection
 

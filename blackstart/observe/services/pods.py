@@ -1,7 +1,5 @@
 """Identify the container of a Kubernetes pod with crictl, on its node."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Parse the list of a host's processes and connections."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognise the services that a fault may break only if the owner has named them."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.linux.databases import is_database_file, suggests_database

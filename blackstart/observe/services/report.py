@@ -1,7 +1,5 @@
 """The lines that say which services get a drill, and which do not."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from blackstart.model.faults.parameters import ALL

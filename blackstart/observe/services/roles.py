@@ -1,7 +1,5 @@
 """The units that a consent allows because of what the inventory says that their host provides."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 

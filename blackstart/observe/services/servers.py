@@ -4,8 +4,6 @@ The search does not notice if an eBPF program forwards a request elsewhere. A DH
 a raw socket is found only if it also listens on UDP port 67.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache, partial

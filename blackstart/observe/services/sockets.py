@@ -1,7 +1,5 @@
 """Read a host's addresses, its port forwarding, and the UDP sockets of a network namespace."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 It has no assertion: PYTEST_DONT_REWRITE.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Decide whether a suite shows a steady state, and whether it shows a recovery."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.model.results.verdict import Judgement, Verdict

@@ -1,7 +1,5 @@
 """A testinfra suite, the hosts that it may reach, and the results of one run."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

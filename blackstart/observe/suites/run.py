@@ -8,8 +8,6 @@ multiplies both timeouts. ``PYTEST_ADDOPTS`` is ignored, as are ``-x``, ``-n``, 
 ``--alluredir`` and ``--junitxml`` in the suite's settings (see ``child.OVERRIDES``).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

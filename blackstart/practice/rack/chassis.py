@@ -2,8 +2,6 @@
 and imports as little as possible, because an IPMI login waits for it.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import sys

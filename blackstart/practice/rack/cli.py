@@ -1,7 +1,5 @@
 """The command line ``blackstart rack``."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

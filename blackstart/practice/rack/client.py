@@ -1,7 +1,5 @@
 """Calls the rack's controller over its command socket."""
 
-from __future__ import annotations
-
 import json
 import socket
 from http.client import HTTPConnection, HTTPException

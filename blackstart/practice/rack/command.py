@@ -1,7 +1,5 @@
 """Run the local commands that build the rack and set up its network and disks, with timeouts."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

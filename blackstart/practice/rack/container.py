@@ -1,7 +1,5 @@
 """One machine as a systemd container, which runs at native speed on this computer's kernel."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ end with it. Only the ``rack`` command uses its command socket, a UNIX socket fo
 clients use Redfish.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

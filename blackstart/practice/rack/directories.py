@@ -1,7 +1,5 @@
 """The directories of a rack: the cache, one rack's home, and its run-time record."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Create the disks of the rack's machines from the shared image and each machine's own files."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

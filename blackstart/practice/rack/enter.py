@@ -1,7 +1,5 @@
 """Runs commands in the rack's network namespace, in which its machines are reachable."""
 
-from __future__ import annotations
-
 import math
 import os
 import shutil

@@ -5,8 +5,6 @@ RackError
 └── RackMachineError       a machine did not do what it was told, or not in time (exit code 1)
 """
 
-from __future__ import annotations
-
 from blackstart.errors import BlackstartError
 
 

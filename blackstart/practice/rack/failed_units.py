@@ -4,8 +4,6 @@ systemd leaves a failed unit failed, so waiting cannot help. An NFS mount fails 
 computer makes the NAS late.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Ensure that this computer can run a rack: install packages, and become root through sudo."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

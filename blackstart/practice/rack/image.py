@@ -8,8 +8,6 @@ in a directory of its own that is renamed when complete, so that an interrupted
 build never leaves a half image.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import shlex

@@ -4,8 +4,6 @@ emulator switches the power through the rack controller's command socket
 from the time of the connection.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Test whether KVM works on this computer, by booting a kernel with a timeout."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

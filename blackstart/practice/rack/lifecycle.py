@@ -1,7 +1,5 @@
 """Starts and stops a rack, and restores its saved state."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """Run commands for the rack's site inside the rack's network namespace."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path

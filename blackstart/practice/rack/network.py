@@ -3,8 +3,6 @@
 It is not connected to the host's network: no uplink, no forwarding.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

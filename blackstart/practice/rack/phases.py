@@ -1,7 +1,5 @@
 """Show the progress and duration of long steps, such as building or starting the rack."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext

@@ -4,8 +4,6 @@ Everything is generated on the host before a machine exists, so that every host 
 is known in advance and none must be accepted unverified.
 """
 
-from __future__ import annotations
-
 import base64
 import ipaddress
 import secrets as random

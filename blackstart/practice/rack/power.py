@@ -1,7 +1,5 @@
 """Switches one of the rack's machines on and off, by starting and killing its process."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Sequence

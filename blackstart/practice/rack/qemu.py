@@ -1,7 +1,5 @@
 """One machine as a QEMU process, and its saved state."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import signal

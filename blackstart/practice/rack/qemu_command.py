@@ -1,7 +1,5 @@
 """QEMU's command line for a machine."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

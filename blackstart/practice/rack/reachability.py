@@ -3,8 +3,6 @@ closing a connection costs an emulated processor almost nothing. A login with a 
 seconds, which a booting machine cannot spare.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 

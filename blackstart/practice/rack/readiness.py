@@ -4,8 +4,6 @@ A boot may take any time as long as it makes progress. The ports of machines and
 from outside; a login is made only once all of them answer, or when there is no progress.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The run-time record: which rack runs on this host, its owner and its processes."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

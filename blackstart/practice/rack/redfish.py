@@ -4,8 +4,6 @@ BMC times itself, so that it does not depend on the client. The other makes the 
 power command while reporting success.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import hmac

@@ -5,8 +5,6 @@ kernel, and other programs, measured whenever a rack starts. A processor benchma
 computers with equal results differ threefold here.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

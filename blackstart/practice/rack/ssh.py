@@ -1,7 +1,5 @@
 """ssh as root to the rack's machines, with the rack's own key and known host keys."""
 
-from __future__ import annotations
-
 import math
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """The state of the rack on this host."""
 
-from __future__ import annotations
-
 import subprocess
 from collections import Counter
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ Everything that builds the rack reads this description. The inventory of the sam
 What a role means is a row in the tables of the modules that build it.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network

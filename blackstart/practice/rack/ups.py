@@ -6,8 +6,6 @@ their serial consoles, which also carry the command to cut the outlets, because 
 has no network.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping

@@ -4,8 +4,6 @@ In place of a USB cable, NUT's dummy-ups repeats what a server at the rack's own
 (RFC 9271; only ``LIST VAR``). The harness uses the management controller of the NAS.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compares a replay with what its drift expects: findings, the drill, and the state afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.outages.impact import scope_of

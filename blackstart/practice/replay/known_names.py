@@ -1,7 +1,5 @@
 """The names that incidents may use: checks, scenarios, invariants, guards, hosts, targets."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Loads ``incidents/NAME/incident.yaml`` and reports every problem with line and remedy."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The schema of an incident file: its misconfigurations (drifts), expected findings and fixes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """Control the rack during a replay by running blackstart's own commands as child processes."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

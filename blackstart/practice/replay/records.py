@@ -1,7 +1,5 @@
 """Records of replays on disk, which are judged again when the expectations change."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 One line for each drift, for ``grep``; legible without colour.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Rules that the model cannot check: existing names, and fields that belong together."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.site.document import InventoryProblem, Path, did_you_mean

@@ -5,8 +5,6 @@ rack reset in any case. A killed process leaves the record and the marker, and t
 refused until the rack has been reset.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field

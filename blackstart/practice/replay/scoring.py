@@ -1,7 +1,5 @@
 """Precision and recall over all incidents: of the checks, and of the predictions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.results.verdict import Verdict, worst

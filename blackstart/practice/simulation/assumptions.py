@@ -1,7 +1,5 @@
 """List what the simulation assumes about a site beyond its inventory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.practice.simulation.world import SimulatedSiteState

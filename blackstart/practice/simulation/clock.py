@@ -1,7 +1,5 @@
 """The virtual clock of a simulated site."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@ with sample values and replacing those with regex groups, so patterns follow cha
 commands.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Simulate Docker's responses to the commands that faults send about a Compose project."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,8 +1,6 @@
 """Implementations of the driver protocols for a simulated site."""
 # ruff: noqa: ARG002 - the protocols have more than a simulation needs
 
-from __future__ import annotations
-
 import math
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The failures that a ``--world`` file can give a simulated site, all seen on real systems."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address

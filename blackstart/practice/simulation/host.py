@@ -1,7 +1,5 @@
 """The state of a simulated host that faults can change: units, memory and exports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The state of a simulated MAAS boot image import, which uses more memory as it runs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 TAKES_S, KILLED_AFTER_S = 40.0, 12.0

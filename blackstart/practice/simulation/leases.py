@@ -1,7 +1,5 @@
 """The DHCP leases of simulated guests, which are renewed at half time or else expire."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """Simulate the OOM killer on a host's services. Each active unit has one process."""
 
-from __future__ import annotations
-
 import shlex
 
 from blackstart.drills.faults.oom_advice import SHOW_UNIT

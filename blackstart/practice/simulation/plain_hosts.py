@@ -1,7 +1,5 @@
 """Simulate the commands that only faults on a node without guests send."""
 
-from __future__ import annotations
-
 from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
 from blackstart.drills.faults.containers_lost import BOOT_JOBS
 from blackstart.drivers.base import CommandResult

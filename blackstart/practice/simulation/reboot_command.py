@@ -1,7 +1,5 @@
 """A node's reboot command in a simulated world. No real command runs."""
 
-from __future__ import annotations
-
 from blackstart.drivers.base import CommandResult
 from blackstart.practice.simulation.world import SimulatedSiteState
 

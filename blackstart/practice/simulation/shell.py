@@ -6,8 +6,6 @@ cluster.
 """
 # ruff: noqa: ARG002 - all command handlers have the same signature
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

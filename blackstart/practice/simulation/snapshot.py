@@ -1,8 +1,6 @@
 """Build the facts of a simulated site in the same form as the real collectors."""
 # ruff: noqa: ARG002 - the protocols have more parameters than a simulation needs
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network

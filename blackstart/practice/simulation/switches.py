@@ -1,7 +1,5 @@
 """Power switches in a simulated world. No command, fence agent or terminal is used."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

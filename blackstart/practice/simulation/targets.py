@@ -1,7 +1,5 @@
 """Choose the targets of a simulated drill when no host has consented to its fault yet."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.model.faults.table import kind_of

@@ -3,8 +3,6 @@
 Like the real one, it continues without blackstart and restores the site by itself.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The production drill code runs on it unchanged. ``SimulatedFailures`` lists the 
 be given. Dead-man timers are part of the world, so they keep running when the drill has died.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

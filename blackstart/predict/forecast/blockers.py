@@ -1,7 +1,5 @@
 """Applies the findings of checks to a forecast: a guest that cannot start does not come back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 

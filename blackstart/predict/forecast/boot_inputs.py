@@ -1,7 +1,5 @@
 """Read the inputs of the boot graph from a site."""
 
-from __future__ import annotations
-
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS, require_snapshots

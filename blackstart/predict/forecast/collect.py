@@ -4,8 +4,6 @@ A forecast is only advice. Every step here has a timeout and never raises, not e
 that no decision and no drill depends on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 

@@ -3,8 +3,6 @@
 Each change is tested against the forecast. Only a few paths are examined, so the work stays linear.
 """
 
-from __future__ import annotations
-
 from collections import ChainMap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

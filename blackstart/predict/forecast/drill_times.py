@@ -1,7 +1,5 @@
 """Split a past drill into the startup times of its parts, and replay it with today's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from statistics import median
 

@@ -1,7 +1,5 @@
 """Hold the inputs of a forecast, and estimate each part's startup time from them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The complete prediction for an outage: the forecast, its critical path and suggested changes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.results.verify_result import ObservedBoot

@@ -6,8 +6,6 @@ and it is pooled over the site. One site repeats within 1% and another within 30
 gives only the order of magnitude, and two or three repeats outweigh it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from math import exp, log, sqrt

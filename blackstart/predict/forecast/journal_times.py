@@ -1,7 +1,5 @@
 """Extract each boot graph part's startup time from the journals of hosts and guests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -6,8 +6,6 @@ separately for the lower, likely and upper values: a boot that is slow in one st
 in all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Literal

@@ -3,8 +3,6 @@
 Only times, unit names and message ids leave a host; message texts never do.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Format a forecast: the headline, each recovery time, the critical path and suggested changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from blackstart.model.values.durations import format_duration, format_duration_compact

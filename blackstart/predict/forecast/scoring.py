@@ -1,7 +1,5 @@
 """Score forecasts against measured recovery times, for one drill and over many."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import comb
 from statistics import median

@@ -3,8 +3,6 @@
 The forecast for ``services/HOST`` does not follow a start order that has changed since that reboot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.outages.service_outages import HostOutages

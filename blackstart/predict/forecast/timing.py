@@ -3,8 +3,6 @@
 A part's *own time* is how long it takes to start once its dependencies are ready.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field

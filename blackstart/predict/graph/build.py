@@ -1,7 +1,5 @@
 """Build the boot graph from the inventory and the facts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """The inputs of the boot graph, and a builder that collects its parts and links."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

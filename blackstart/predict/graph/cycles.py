@@ -1,7 +1,5 @@
 """Find the parts that never start: dependency cycles, and guests that start too early."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from blackstart.model.outages.boot_graph import (

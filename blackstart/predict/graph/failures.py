@@ -4,8 +4,6 @@ Each part is removed in turn. Dominators of a flow graph would not work: they as
 path suffices, but here most parts need all their predecessors, and a few need some of several.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.outages.boot_graph import SEEN, BootGraph, BootGraphPartKind

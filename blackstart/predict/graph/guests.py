@@ -4,8 +4,6 @@ A guest's mounts are taken from the inventory. The graph cannot tell whether a v
 without cloud-init uses DHCP.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Add nodes to the boot graph: power, mounts, name resolution, quorum and the start of guests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Add the observed dependencies between services to a boot graph."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 

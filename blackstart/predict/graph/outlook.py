@@ -1,7 +1,5 @@
 """Analyse a boot graph: cycles, start times, points of failure, and the verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from blackstart.model.outages.boot_graph import (

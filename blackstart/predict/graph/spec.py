@@ -1,7 +1,5 @@
 """Helpers for mounts in the boot graph; ``model.hosts.fstab`` interprets the entries of fstab."""
 
-from __future__ import annotations
-
 from posixpath import normpath
 
 from blackstart.model.hosts import fstab

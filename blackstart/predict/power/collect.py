@@ -1,7 +1,5 @@
 """Complete the facts that the power forecast needs, if the first snapshot ran out of time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Explain why a machine stays off or loses power, and find a fix that works in the simulation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple

@@ -3,8 +3,6 @@
 The terminal output, the JSON, the chart and the checks all use this module, so they agree.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

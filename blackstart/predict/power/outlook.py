@@ -1,7 +1,5 @@
 """Calculate the outcome of a power failure for every possible outage length."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections import Counter

@@ -1,7 +1,5 @@
 """Store the latest power forecast of each site, and add it to the report and the status page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path

@@ -4,8 +4,6 @@ Many UPS models report 65535, -1, 0 or nothing when they have no reading. Such a
 ``known``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

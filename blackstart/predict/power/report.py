@@ -4,8 +4,6 @@ The order is: the decision, the outcome for each outage length, the battery, the
 sequence that leaves a machine off, what is unproven, and the source of each input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from typing import Any

@@ -11,8 +11,6 @@ stop. A client unmounts at the very end of its shutdown. Switches work as soon a
 The self-tests of a UPS are not simulated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush

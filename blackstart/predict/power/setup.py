@@ -1,7 +1,5 @@
 """Build a site's ``PowerSetup`` from the inventory and the facts read from its hosts."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Simulate one outage sequence on a virtual clock, and report which machines stay off and why."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import zip_longest
 

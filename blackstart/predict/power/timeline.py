@@ -4,8 +4,6 @@ States differ in shape and dead windows are hatched, so nothing depends on colou
 percentages of the width, so the same SVG fits a phone and its text keeps its size.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

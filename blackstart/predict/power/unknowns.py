@@ -5,8 +5,6 @@ outcome counts as proven only if it is the same in all variants. Anything could 
 extremes of a number, so the machine must also pass through the same states at both.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

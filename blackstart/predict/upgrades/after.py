@@ -1,7 +1,5 @@
 """Judge each host after an upgrade by its saved state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path

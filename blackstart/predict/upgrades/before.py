@@ -3,8 +3,6 @@
 An earlier state that has been kept is finally moved to ``HOST.json.previous``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from pathlib import Path

@@ -3,8 +3,6 @@
 This takes seconds per host, so it is not part of the usual boot facts.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Mapping

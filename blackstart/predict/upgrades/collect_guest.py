@@ -7,8 +7,6 @@ With containerd's image store, a locally built image cannot be told from a pulle
 needs ``pull_policy: never`` or a ``build:`` key to be skipped.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

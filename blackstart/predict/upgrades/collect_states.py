@@ -1,7 +1,5 @@
 """Read the state and the rollback options of every host, before or after an upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from functools import partial

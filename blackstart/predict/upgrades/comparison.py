@@ -1,7 +1,5 @@
 """Report the comparison of a host before and after an upgrade as findings of ``verify``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ computer's proxy, and their redirects are followed. Errors name only the server 
 because some repository paths contain a token.
 """
 
-from __future__ import annotations
-
 import hashlib
 import netrc
 import os

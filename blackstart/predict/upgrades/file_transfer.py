@@ -1,7 +1,5 @@
 """Collect the files of a job, and split them into pieces for the transfer."""
 
-from __future__ import annotations
-
 import hashlib
 import tempfile
 from collections.abc import Iterator

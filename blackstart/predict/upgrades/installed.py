@@ -1,7 +1,5 @@
 """Compare the packages that are installed in a copy or a twin with the planned upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 

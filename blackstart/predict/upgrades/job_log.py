@@ -1,7 +1,5 @@
 """Summarise the log of an upgrade job, and recognise the errors of the programs in it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

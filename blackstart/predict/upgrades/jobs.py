@@ -1,7 +1,5 @@
 """Run the installation of an upgrade as a background job in a copy or a twin."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

@@ -3,8 +3,6 @@
 The records are saved with a drill, so they contain no passwords or tokens.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Choose the order in which to upgrade nodes, one at a time: those that others need come last."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 

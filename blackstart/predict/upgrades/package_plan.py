@@ -4,8 +4,6 @@ Each line begins with a tag. ``plan`` is the package manager's own output and ``
 code. ``now``, ``updated`` (the lists) and ``configured`` (the sources) are Unix times.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

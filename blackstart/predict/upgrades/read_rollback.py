@@ -1,7 +1,5 @@
 """Read a host's rollback options: its boot menu, and the snapshots of its root file system."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ The default registry, the mirrors and the registries without TLS are taken from 
 Docker configuration.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Which release changes a distribution supports in one upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.values.versions import version_series

@@ -1,7 +1,5 @@
 """Save each host's state for ``verify --before upgrade``, and compare it afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from blackstart.model.results.finding import Finding, Severity

@@ -1,7 +1,5 @@
 """Collect the findings, terminal lines and JSON of ``verify`` before or after an upgrade."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Print the commands that upgrade each node, and its rollback options."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 

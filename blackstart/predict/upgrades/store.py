@@ -1,7 +1,5 @@
 """The files in which ``verify --before upgrade`` saves the state of each host."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Wording for boot graph components and times, shared by the terminal output and the picture."""
 
-from __future__ import annotations
-
 from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
 from blackstart.model.outages.boot_schedule import PredictedReadyTime
 from blackstart.model.values.durations import format_duration

@@ -4,8 +4,6 @@ All lengths are inches from the top left. A guest and its services are side by s
 in start order from the top, so that few lines cross.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 

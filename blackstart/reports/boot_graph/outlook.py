@@ -4,8 +4,6 @@ The verdict comes first, then each cycle with its evidence and fix, the start or
 components, and the points of failure.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ Components that would never start are hatched, and a cycle is a thick line with 
 it, so that both are visible without colour.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@
 ``allure.html`` is the Allure report.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import json

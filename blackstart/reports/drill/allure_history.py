@@ -4,8 +4,6 @@ Allure's own history, ``history.jsonl``, has an entry for each report. It suppli
 that are not stored drills.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Prepare Allure's input: one result for each scenario and target, and its recovery time."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections import Counter

@@ -1,7 +1,5 @@
 """Add a test's drills to the result that allure-pytest writes with ``--alluredir``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Write Allure's result files with their secrets masked."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any

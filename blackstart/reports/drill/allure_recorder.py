@@ -1,7 +1,5 @@
 """Record what a test sends to Allure's API, even without ``--alluredir``, and mask its secrets."""
 
-from __future__ import annotations
-
 import re
 import threading
 from collections import defaultdict

@@ -4,8 +4,6 @@
 from a stored drill.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

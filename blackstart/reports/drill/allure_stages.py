@@ -1,7 +1,5 @@
 """Fold a drill's journal into five Allure steps: guards, fault, undo, recovery and assertions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

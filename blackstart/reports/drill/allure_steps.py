@@ -1,7 +1,5 @@
 """Describe a drill for Allure: its description, parameters and attachments."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

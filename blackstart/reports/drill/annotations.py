@@ -4,8 +4,6 @@ They are stored in ``test/`` in the directory of each of its drills, so that lat
 evidence pack have them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress

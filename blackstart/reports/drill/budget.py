@@ -1,7 +1,5 @@
 """Find the budget that limited a drill's recovery: the scenario's, or one from the inventory."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from blackstart.drills.safety.journal import ParsedDrillJournal

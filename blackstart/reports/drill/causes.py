@@ -1,7 +1,5 @@
 """Order the judgements behind a verdict, so that the first is its reason."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from blackstart.model.outages.subjects import ProbeTargetTreeNode

@@ -3,8 +3,6 @@
 A drill of format 1 lacks its test's result, so the worse of that and its own verdict counts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Describe each DHCP server's outage beside its lease time, and whether a client renewed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """Reads a drill's directory, complete or truncated by a crash."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Keep a page for every stored drill beside the overview, and rewrite only those that changed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from contextlib import suppress

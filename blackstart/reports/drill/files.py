@@ -1,7 +1,5 @@
 """Writes a drill's summary and pictures."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Separate the outages that follow-up faults have caused from those of a drill's first fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

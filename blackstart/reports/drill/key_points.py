@@ -1,7 +1,5 @@
 """The key points of a drill: the cause of its verdict, its recovery time, and what to do next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Choose a report's headline, and the latest result of each scenario. Nothing here does I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

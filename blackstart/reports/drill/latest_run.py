@@ -1,7 +1,5 @@
 """Find the stored drills of the latest pytest run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -4,8 +4,6 @@ The chart is plain SVG, so the overview page needs no plotting library. A line i
 there are no samples.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass

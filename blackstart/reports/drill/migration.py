@@ -1,7 +1,5 @@
 """Derive the fields of a judgement from the sentences in a drill of an earlier format."""
 
-from __future__ import annotations
-
 from blackstart.drills.faults.base import AFFECTED
 from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results.finding import path_in_evidence

@@ -1,7 +1,5 @@
 """Explain why a drill has no recovery time, for all of its reports."""
 
-from __future__ import annotations
-
 from blackstart.model.values.text import join_first
 from blackstart.reports.drill.previous_times import fault_took_effect
 from blackstart.reports.drill.service_times import slowest_first

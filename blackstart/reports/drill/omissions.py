@@ -1,7 +1,5 @@
 """The last lines of a run's short output: its new gaps, and a count of what it did not test."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ It is one file without scripts, and needs neither Node.js nor matplotlib. The Al
 has every step, attachment and trend.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Outages, recovery times and stop times measured in earlier drills."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

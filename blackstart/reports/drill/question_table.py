@@ -1,7 +1,5 @@
 """Lay out the answers to the owner's questions as an HTML table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from xml.etree.ElementTree import Element, SubElement
 

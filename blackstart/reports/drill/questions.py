@@ -1,7 +1,5 @@
 """Answer the owner's questions for a drill, from its invariants, probes and compared hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

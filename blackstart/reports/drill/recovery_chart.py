@@ -1,7 +1,5 @@
 """Draws a bar chart of each guest's recovery time against its budget (RTO)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The overview's list of findings: what failed, why, and when it was repaired and retested."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from datetime import datetime
 from functools import partial

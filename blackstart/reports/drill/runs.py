@@ -1,7 +1,5 @@
 """The overview's tables of drills: the latest result of each scenario, and lists of runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from xml.etree.ElementTree import Element
 

@@ -4,8 +4,6 @@ The score goes into the journal, so that a later version with another calculatio
 the summary of a drill that has been signed.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.predict.forecast.model import ForecastScore

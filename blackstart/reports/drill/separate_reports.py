@@ -1,7 +1,5 @@
 """Points to the reports of simulated and twin drills, which are kept apart from the real one."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Select and format the outages of a drill's compared services, for all of its reports."""
 
-from __future__ import annotations
-
 import math
 from typing import NamedTuple
 

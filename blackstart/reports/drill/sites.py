@@ -1,7 +1,5 @@
 """Read what a report needs of a site's record: its status, findings and scenarios."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass

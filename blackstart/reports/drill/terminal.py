@@ -4,8 +4,6 @@ Each line begins with a label, so that the output can be searched with ``grep`` 
 colour (no-color.org). Lines are wrapped only on a terminal.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping

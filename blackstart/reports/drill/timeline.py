@@ -5,8 +5,6 @@ certainly down (consecutive failed samples); the light, hatched part around it m
 too (from the last good sample to the next).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

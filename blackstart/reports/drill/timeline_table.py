@@ -5,8 +5,6 @@ certainly down (consecutive failed samples), and the thin one around it possibly
 means up, and is interrupted where there are no samples.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

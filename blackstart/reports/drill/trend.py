@@ -1,7 +1,5 @@
 """Show a scenario's recovery times over its runs: a sentence, and a chart against the budget."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from statistics import median
 from xml.etree.ElementTree import Element, SubElement

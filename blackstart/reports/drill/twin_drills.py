@@ -1,7 +1,5 @@
 """Finds twin drills, which are stored among the real drills or in a directory beside them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

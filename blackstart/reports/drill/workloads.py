@@ -1,7 +1,5 @@
 """Present a drill's lost writes and failed requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from blackstart.model.faults.table import kind_of

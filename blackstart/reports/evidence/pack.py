@@ -6,8 +6,6 @@ detected. ``manifest.json`` has the SHA-256 of each file and the chain of drills
 of the manifest shows who made the pack, and that it was not replaced.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -3,8 +3,6 @@
 It is built as an element tree, so that text from the site is always escaped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from xml.etree.ElementTree import Element, SubElement
 

@@ -1,7 +1,5 @@
 """Write the findings of ``verify`` as Allure results, one for each check and target."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Relate findings to the entries of the inventory on which they rest."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any

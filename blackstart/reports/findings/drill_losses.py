@@ -3,8 +3,6 @@
 A later boot "loses nothing" if the service was already down before it, which proves no fix.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Convert stored drills to runs, with one failure for each independent cause."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterator, Sequence

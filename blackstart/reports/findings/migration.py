@@ -1,7 +1,5 @@
 """Bring the findings of earlier formats up to date."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

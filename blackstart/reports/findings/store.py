@@ -1,7 +1,5 @@
 """The file that stores a site's tracked findings. It is written atomically, under a lock."""
 
-from __future__ import annotations
-
 import fcntl
 import time
 from collections.abc import Callable, Collection, Iterator

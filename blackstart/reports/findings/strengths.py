@@ -4,8 +4,6 @@ That strength is the one of the finding's latest drill, raised by the ``--set`` 
 the drill. The options outlast the drill's directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import pairwise

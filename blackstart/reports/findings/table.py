@@ -1,7 +1,5 @@
 """Format findings for the terminal, for notifications and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, date, datetime
 from pathlib import Path

@@ -3,8 +3,6 @@
 Only its owner can close it otherwise. A run in which it was unproven or not evaluated does not.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

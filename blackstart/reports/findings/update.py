@@ -3,8 +3,6 @@
 The verdict is final by then, so an error in saving is returned instead of raised.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

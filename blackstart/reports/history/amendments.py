@@ -1,7 +1,5 @@
 """Amend a site's past drills with what its record has learned since they ended."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from blackstart.model.results.verdict import Verdict

@@ -1,7 +1,5 @@
 """Summarise for the status page which hosts a cluster can lose."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.model.results.verdict import Verdict

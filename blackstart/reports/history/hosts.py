@@ -1,7 +1,5 @@
 """Decides whether each host would recover from a reboot, and which method showed it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum

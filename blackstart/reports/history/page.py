@@ -1,7 +1,5 @@
 """The status page: one HTML file without requests, for one site or several."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement

@@ -1,7 +1,5 @@
 """Recovery times of past drills: one strip for each scenario and target, over time."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from statistics import median
 

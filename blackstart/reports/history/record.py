@@ -1,7 +1,5 @@
 """Read the past drills of a site, grouped by scenario and target."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

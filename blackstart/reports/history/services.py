@@ -1,7 +1,5 @@
 """Each host's services for the status page, with the strongest proof that each comes back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The script that marks the status page as stale when the watch has stopped rewriting it."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from xml.etree.ElementTree import Element, SubElement

@@ -1,7 +1,5 @@
 """The status of a site: its drills, ``verify`` runs and findings combined, the worst first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime

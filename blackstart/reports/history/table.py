@@ -3,8 +3,6 @@
 Each problem is one labelled line, so the output works with ``grep`` and without colour.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import datetime

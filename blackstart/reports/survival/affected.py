@@ -1,7 +1,5 @@
 """Decide from a drill's plan and the states before it which services its fault concerned."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

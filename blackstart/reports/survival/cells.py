@@ -1,7 +1,5 @@
 """Combine the outcomes of all drills into the results that still count for each service."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Find out from two stored states whether a service has changed between them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Select the stored drills that decide the table, and combine their results."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Link the failure of a service in a drill to the site's findings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Read the stored states of a site's machines, and list the services in them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The records of the table: a row for each service, and a column for each fault."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Derive from one drill's records what became of each service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Render the table for the report's overview and for the status page."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import groupby
 from xml.etree.ElementTree import Element, SubElement

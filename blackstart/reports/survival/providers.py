@@ -1,7 +1,5 @@
 """Combine each declared subject, such as ``dns/ns1``, with the unit or container that serves it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from urllib.parse import SplitResult, urlsplit

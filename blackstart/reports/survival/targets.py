@@ -1,7 +1,5 @@
 """Decide which failures of a drill count against the target of its fault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.model.faults.table import kind_of

@@ -1,7 +1,5 @@
 """Warn of the consents that end before one of a schedule's next runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, time, timedelta
 

@@ -4,8 +4,6 @@
 pytest, ``blackstart.plugin.publishing`` does it.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Callable, Iterable, Sequence

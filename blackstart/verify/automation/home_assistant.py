@@ -1,7 +1,5 @@
 """Build the MQTT messages that present a site as a Home Assistant device."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, date, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Compose the notification about a run of drills, with the verdict and its cause first."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence

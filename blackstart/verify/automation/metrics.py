@@ -4,8 +4,6 @@ Names and units follow the conventions of Prometheus: base units, timestamps ins
 (``time() - METRIC`` gives the age), and one series of 0 or 1 for each verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta

@@ -1,7 +1,5 @@
 """Send notifications and heartbeats to the destinations under the inventory's ``notify:`` key."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

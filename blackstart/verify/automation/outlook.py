@@ -1,7 +1,5 @@
 """Find out whether the next run of a schedule would be refused, for a reason that is known now."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Announce the reboot of this machine, and publish its run of drills after the boot."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path

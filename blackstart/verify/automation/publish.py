@@ -1,7 +1,5 @@
 """Publish a site's results: the status page, Prometheus metrics, a Home Assistant device."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack, suppress
 from datetime import UTC, date, datetime

@@ -4,8 +4,6 @@ The service file contains the whole schedule, in a section that systemd ignores,
 second copy that could disagree with it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Store the result of a schedule's last timed run, which systemd forgets at each boot."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path

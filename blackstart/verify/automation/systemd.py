@@ -3,8 +3,6 @@
 Root uses the system's service manager; any other user uses their own (``systemctl --user``).
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

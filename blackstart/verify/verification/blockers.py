@@ -1,7 +1,5 @@
 """Decide which findings stand against a drill, and how the owner can clear each."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Summarise a judged reboot for the terminal, the history and the watch's notification."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.model.outages.service_outages import HostOutages

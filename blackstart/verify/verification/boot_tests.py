@@ -4,8 +4,6 @@ The changes since a test are found from file times. That misses deleted units, m
 ``/etc``, and the images of rootless containers. A twin drill does not count as a tested boot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Find the checks, and run them in a pytest child process."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """What ``verify`` reports about clusters, besides the findings of the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from blackstart.model.outages.impact import impact

@@ -1,7 +1,5 @@
 """Compare each DHCP server's offer with the one from before its host's last reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

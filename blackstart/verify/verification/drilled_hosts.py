@@ -4,8 +4,6 @@
 readable, or if a service crashes within 30 minutes of the boot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Decide which results of a run may close a finding: only those that could have shown it again."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime

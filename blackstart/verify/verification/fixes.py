@@ -1,7 +1,5 @@
 """Add sudo to the commands in a fix, if the host's login is not root."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection
 

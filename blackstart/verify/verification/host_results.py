@@ -3,8 +3,6 @@
 A host is the same if its name, address and ssh port are equal. The original files stay unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

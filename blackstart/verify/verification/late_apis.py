@@ -1,7 +1,5 @@
 """Wait for the APIs that start later than everything that the comparison of a host awaits."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """Report a host that refuses its login after a boot, once and with its cause."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.drivers.ssh.refusals import PERSISTENT_REFUSALS, KeyRefused

@@ -4,8 +4,6 @@ Only units, Docker containers and guests must stay up until ``CONFIRM_AFTER``. P
 programs outside units are not confirmed in this way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The gates around the owner's own reboot or cold start: ``--before`` and ``--after``."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta

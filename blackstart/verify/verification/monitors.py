@@ -1,7 +1,5 @@
 """Apply the owner's monitors to ``verify``: before an operation, after it, and to open findings."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Keep the guests that leave a node for its reboot in the verdict on that reboot."""
 
-from __future__ import annotations
-
 from blackstart.model.hypervisors.guest_ids import find_declared_guest
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import declared_node, with_placement

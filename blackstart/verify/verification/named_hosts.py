@@ -1,7 +1,5 @@
 """Hosts that are named on the command line, without an inventory."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

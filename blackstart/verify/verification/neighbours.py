@@ -1,7 +1,5 @@
 """Compare the other hosts of a site with their states from before one host's reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Read the states of a site's hosts in parallel, and ask its declared services."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial

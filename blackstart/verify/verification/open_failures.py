@@ -1,7 +1,5 @@
 """Report the failures that are still open in a site's record, and its open faults."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Explain an outage that is still going on: guests that wait for quorum, and unresolved names."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from concurrent.futures import wait

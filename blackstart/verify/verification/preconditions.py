@@ -7,8 +7,6 @@ Unlike a drill, ``verify --before`` passes if it cannot read the running jobs, t
 UPS of a host that the reboot does not affect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Recognising a Docker container that was removed before the shutdown needs a pers
 a file system that records creation times. It does not work for Podman.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

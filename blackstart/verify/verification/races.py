@@ -1,7 +1,5 @@
 """Report the result of ``--races``, and decide which recorded races it closes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime

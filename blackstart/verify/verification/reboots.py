@@ -5,8 +5,6 @@ compares the host with every open baseline: the first comparison gives the verdi
 and later ones report what is still missing. ``losses.py`` decides when a baseline is discarded.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Find when a site's latest drills ran, so that the restarts which they caused are no loop."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from blackstart.drills.safety import journal

@@ -7,8 +7,6 @@ The failure of a host's twin is reported both with and without an inventory, pro
 the same name, address and ssh port for the host.
 """
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

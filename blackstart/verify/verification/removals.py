@@ -4,8 +4,6 @@ A removal is intended only if the owner named the package. Formats: dpkg(1), "--
 history.log of apt.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence

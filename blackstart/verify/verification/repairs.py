@@ -1,7 +1,5 @@
 """Recognise that the cause of a loss is gone: a setting kept it from starting, and has changed."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, SystemdState

@@ -1,7 +1,5 @@
 """What a run of ``verify`` is asked to do."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

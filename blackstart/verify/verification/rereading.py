@@ -1,7 +1,5 @@
 """Read again the items that drills have lost, so that their findings know the present."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path

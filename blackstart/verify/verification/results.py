@@ -1,7 +1,5 @@
 """Store the latest result of ``verify``, for ``explain`` and for the next run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -3,8 +3,6 @@
 With ``--no-state`` and without an inventory, a run also ignores the failures of earlier runs.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The services of a site: those that its hosts run, and whether the declared ones answer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 

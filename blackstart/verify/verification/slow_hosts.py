@@ -1,7 +1,5 @@
 """Recognise checks that timed out, and suggest longer timeouts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

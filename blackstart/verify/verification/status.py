@@ -1,7 +1,5 @@
 """The present status of a site, from its record. Every view of the site starts here."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find what the owner has stopped or removed on purpose, on a host or in its guests."""
 
-from __future__ import annotations
-
 import glob
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Withhold the fixes of checks that would start something on a host whose storage is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.model.repairs.starts import withhold_start

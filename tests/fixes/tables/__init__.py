@@ -1,7 +1,5 @@
 """The cases, one module for each topic. Each module defines ``GROUPS``."""
 
-from __future__ import annotations
-
 from importlib import import_module
 from pkgutil import iter_modules
 

@@ -1,7 +1,5 @@
 """Apply the drifts of one kind of host, and record what the checks say to each login."""
 
-from __future__ import annotations
-
 import inspect
 import shlex
 from collections import defaultdict

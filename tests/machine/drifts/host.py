@@ -1,7 +1,5 @@
 """Boot a healthy host, change it, and run the product's scripts on it as root or as a user."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Read ``drifts.yaml``, and list the checks that it must cover."""
 
-from __future__ import annotations
-
 import inspect
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """The real host scripts, under dash on a real systemd, as root and as a user without sudo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

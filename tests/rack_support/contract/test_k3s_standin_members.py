@@ -1,7 +1,5 @@
 """The k3s stand-in as a cluster: who is ready, who has quorum, who may not start (July 2025)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The stand-in answers as the recorded MAAS did, exchange by exchange, in the recorded order."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

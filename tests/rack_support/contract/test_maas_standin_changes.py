@@ -1,7 +1,5 @@
 """A change is on disk before it is answered, and dhcpd follows it; nothing is half done."""
 
-from __future__ import annotations
-
 import stat
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What lies in the guest of MAAS works there: package, units, commands, the lease file's care."""
 
-from __future__ import annotations
-
 import configparser
 import subprocess
 import time

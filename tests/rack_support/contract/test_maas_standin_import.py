@@ -1,7 +1,5 @@
 """The image sync really takes memory, processor and disk, ends by itself, and says what became."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -1,7 +1,5 @@
 """Who may call what: OAuth is really verified, and privileges hold at every endpoint."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import ssl

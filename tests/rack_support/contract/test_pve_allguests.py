@@ -1,7 +1,5 @@
 """Start of all guests at boot and their shutdown, as recorded of the genuine ``startall``."""
 
-from __future__ import annotations
-
 import threading
 import time
 

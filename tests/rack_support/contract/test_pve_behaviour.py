@@ -4,8 +4,6 @@ Each text is looked for in the recording as well, so that neither side can
 drift: not the stand-in, and not this test.
 """
 
-from __future__ import annotations
-
 import threading
 
 import pytest

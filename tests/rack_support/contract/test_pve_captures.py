@@ -5,8 +5,6 @@ same status line and the same body, a success with everything that the recorded
 one has, in the same types.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import socket

@@ -1,7 +1,5 @@
 """Two nodes: calls passed on, a node that is dead, and no quorum."""
 
-from __future__ import annotations
-
 import errno
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """``qm``, ``pct`` and ``pvesm`` for people: output and exit codes as recorded."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The stand-in on loopback, held to the vendor's schema and to its manners."""
 
-from __future__ import annotations
-
 import copy
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Corosync's configuration and its table of members, as Debian 13's corosync 3.1 prints it."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

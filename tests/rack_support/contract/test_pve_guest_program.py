@@ -1,7 +1,5 @@
 """The seam to the guests' bodies: a program with verbs, and how it may fail."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

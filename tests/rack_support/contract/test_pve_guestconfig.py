@@ -1,7 +1,5 @@
 """A guest's configuration file: read, written, and read again."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -3,8 +3,6 @@
 Recorded in ``outage-configurations.txt``. Every text is looked for there too.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.practice.rack.standins.pve.errors import PveCommandError

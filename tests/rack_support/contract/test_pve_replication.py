@@ -1,7 +1,5 @@
 """The cluster file system between two processes: carried over, kept, and closed without quorum."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """A virtual machine restored under another id by ``qm``, asked, and destroyed."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What goes onto a machine works there: under its own name, on the standard library."""
 
-from __future__ import annotations
-
 import configparser
 from pathlib import Path
 

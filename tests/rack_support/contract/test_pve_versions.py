@@ -1,7 +1,5 @@
 """Which version wins: two replicas, any order of writes, a power cut in between."""
 
-from __future__ import annotations
-
 import tempfile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the rack's own question for readiness asks of k3s, against the stand-in."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

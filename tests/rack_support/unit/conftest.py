@@ -1,7 +1,5 @@
 """Fixtures of the rack's fast tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Made-up programs, to put in front of the host's own."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

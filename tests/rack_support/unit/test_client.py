@@ -1,7 +1,5 @@
 """The rack's command line asks its controller, which may be gone, or answer root alone."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

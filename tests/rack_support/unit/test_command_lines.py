@@ -1,7 +1,5 @@
 """The command lines that are built for QEMU and ssh."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from pathlib import Path
 

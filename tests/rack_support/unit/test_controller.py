@@ -1,7 +1,5 @@
 """The controller: all machines saved as of one moment, restored together, and its commands."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The demo's topology matches its inventory, and the demo never claims more than it ran."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from importlib.util import find_spec
 

@@ -1,7 +1,5 @@
 """What answers is found out by a connection alone, on real sockets."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Mapping
 

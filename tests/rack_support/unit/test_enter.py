@@ -1,7 +1,5 @@
 """Entering the rack's network, and what is known of its machines from outside."""
 
-from __future__ import annotations
-
 import math
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 The real restart script runs against stand-ins for ssh, systemctl and journalctl.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

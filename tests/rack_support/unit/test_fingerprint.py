@@ -1,7 +1,5 @@
 """The rack's fingerprint, its part that reads files, in a directory: what it sees and what not."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """To the OOM killer a guest weighs what its memory is, also when it is promised too much."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

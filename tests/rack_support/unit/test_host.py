@@ -1,7 +1,5 @@
 """What the host must have, asked of made-up hosts."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The image's cache: by content, all or nothing. mmdebstrap and mke2fs are made up."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Hardware virtualisation is used once proven, on made-up hosts; how fast one emulates."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """Whose rack it is: another clone's is never ended unasked, a dead one is cleaned up."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path

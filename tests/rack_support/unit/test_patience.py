@@ -1,7 +1,5 @@
 """A slow computer needs minutes for what takes seconds elsewhere: no boot of the rack ends it."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

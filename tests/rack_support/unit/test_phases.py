@@ -1,7 +1,5 @@
 """Progress in a log: few lines, and each step that took a while."""
 
-from __future__ import annotations
-
 import io
 import time
 

@@ -1,7 +1,5 @@
 """Keys and certificates of a rack."""
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

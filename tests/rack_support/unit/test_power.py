@@ -1,7 +1,5 @@
 """The power button of one machine, over a QEMU that is made up."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import ClassVar

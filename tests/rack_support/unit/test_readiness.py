@@ -1,7 +1,5 @@
 """Waiting for a rack: progress, a standstill, a panic; the doors and ssh are made up."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Why a machine or guest does not answer, and the command that shows more, as it can be typed."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from pathlib import Path

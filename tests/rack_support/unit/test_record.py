@@ -1,7 +1,5 @@
 """The run-time record: processes are known by id and start time, never by id alone."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

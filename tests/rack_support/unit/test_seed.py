@@ -1,7 +1,5 @@
 """The composition of the machines' seeds: consistent with the topology and with itself."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """The seed's tar, laid over a root file system as the initramfs does it."""
 
-from __future__ import annotations
-
 import stat
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the seeds write, by the checks of a host's own boot: a healthy rack has no finding."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

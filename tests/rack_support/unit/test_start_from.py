@@ -1,7 +1,5 @@
 """Domains with their disks on the NAS, started beside a libvirt that may be starting them too."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import NamedTuple

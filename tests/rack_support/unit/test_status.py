@@ -1,7 +1,5 @@
 """What ``rack status`` says of a drift that is applied, with ssh put in place."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

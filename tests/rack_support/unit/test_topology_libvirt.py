@@ -1,7 +1,5 @@
 """The topology of libvirt: its seeds agree with it and with its inventory."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import xml.etree.ElementTree as ET

@@ -1,7 +1,5 @@
 """Put a fake host on a LAN with a router, and give it containers."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """A host made of files, with processes in /proc, on which the unchanged agent runs."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

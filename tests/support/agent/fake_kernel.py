@@ -1,7 +1,5 @@
 """Answer the agent's route lookups, echo requests and DNS queries from tables in memory."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -1,7 +1,5 @@
 """Keep the agent's connections away from this computer's services and network."""
 
-from __future__ import annotations
-
 import errno
 import os
 import socket

@@ -4,8 +4,6 @@ Only the agent's own calls are redirected, in this process and its forks. Links 
 a chroot, so ``/proc/PID/root`` can lead to the files of a container.
 """
 
-from __future__ import annotations
-
 import builtins
 import os
 import posixpath

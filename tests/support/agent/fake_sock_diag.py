@@ -1,7 +1,5 @@
 """Answer the agent's sock_diag(7) requests from sockets that exist only in a list."""
 
-from __future__ import annotations
-
 import errno
 import itertools
 import socket

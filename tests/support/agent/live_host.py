@@ -1,7 +1,5 @@
 """A fake host with a clock, accounts, file metadata, connections and Docker containers."""
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import json

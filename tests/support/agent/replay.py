@@ -1,7 +1,5 @@
 """Load the recorded output of real programs, and serve it to the agent."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Add mounts, disks, volumes, accounts and I/O errors to the fake host."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Failing cases for the checks of backups and power."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume

@@ -4,8 +4,6 @@ Most of it is what the tests of each subject are made of; what those hand to ano
 here. A check without a case in these gets its cases from ``tests/looks/hosts``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace

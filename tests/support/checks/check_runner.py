@@ -1,7 +1,5 @@
 """Calls a check as pytest would, with facts of the caller's own."""
 
-from __future__ import annotations
-
 import importlib.util
 import inspect
 from collections.abc import Callable, Container, Mapping

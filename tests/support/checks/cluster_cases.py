@@ -1,7 +1,5 @@
 """Cases for the checks of storage, memory and quorum."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.hypervisors.proxmox_facts import (

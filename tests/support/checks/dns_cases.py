@@ -1,7 +1,5 @@
 """An inventory and DNS responses for the check of name servers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.site.inventory import Inventory

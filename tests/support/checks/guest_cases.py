@@ -1,7 +1,5 @@
 """Failing cases for the checks of a guest's start."""
 
-from __future__ import annotations
-
 from blackstart.model.hypervisors.proxmox_facts import (
     GuestNextStartConfig,
     PendingGuestConfigChange,

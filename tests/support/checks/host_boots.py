@@ -1,7 +1,5 @@
 """What hosts say of their next boot, from data files, and checks called on it."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

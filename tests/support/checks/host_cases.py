@@ -1,7 +1,5 @@
 """Failing cases for the checks of a host's boot."""
 
-from __future__ import annotations
-
 from tests.support.checks.host_drifts import RED as HOST_RED
 from tests.support.checks.host_drifts import crypttab
 from tests.support.checks.start_drifts import START_RED

@@ -1,7 +1,5 @@
 """The ``conftest.py`` for pytest runs of the host checks."""
 
-from __future__ import annotations
-
 CONFTEST = """
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Drifts of a healthy host, each with the check that it turns red and the words it says."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.model.hosts.boot import HostBootFacts

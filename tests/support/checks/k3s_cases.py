@@ -1,7 +1,5 @@
 """Builders of inventories and facts for the k3s checks."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Cases for the checks of libvirt guests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.hosts.boot import HostBootFacts

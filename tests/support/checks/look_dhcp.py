@@ -4,8 +4,6 @@
 ``box`` has the MAC bc:24:11:00:00:01 and is declared at 192.0.2.61; its card asks for DHCP.
 """
 
-from __future__ import annotations
-
 import shlex
 import tempfile
 from collections.abc import Mapping, Sequence

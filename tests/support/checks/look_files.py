@@ -34,8 +34,6 @@ docker ps|inspect  what a stand-in for docker(1) answers; ``docker compose``: it
 Further cases of the same matter follow in the same file, each after a line ``====``.
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

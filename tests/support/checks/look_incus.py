@@ -4,8 +4,6 @@ A case that is not a whole host has what ``HEALTHY`` says, except for the sectio
 ``== incus.declared`` are guests of the inventory: ``ID``, or ``ID off``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any

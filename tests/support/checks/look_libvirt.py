@@ -4,8 +4,6 @@ A case that is not a whole host has one running domain with autostart; ``libvirt
 XML of its devices, and ``libvirt.networks`` that of the host's networks.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any

@@ -17,8 +17,6 @@ a2: PART           the same for the host ``a2``
 =================  ==========================================================================
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Mapping
 from dataclasses import replace

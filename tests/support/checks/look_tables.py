@@ -1,7 +1,5 @@
 """Short tables for what a host says at length: ``== systemd``, ``== ip``, ``== lsblk``."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

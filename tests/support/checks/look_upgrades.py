@@ -7,8 +7,6 @@ policy in each line. The real script prints ``due_rules`` for a case with ``== f
 ``== policy rules``, the output of ``ip -details rule``.
 """
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Mapping
 from dataclasses import replace

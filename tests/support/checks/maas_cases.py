@@ -1,7 +1,5 @@
 """Facts for the MAAS checks."""
 
-from __future__ import annotations
-
 from blackstart.model.network.maas_facts import MaasRackService, MaasVersion
 from tests.support.invariants.drill_evidence import seen
 from tests.support.sites.maas_site import LAN, WELL

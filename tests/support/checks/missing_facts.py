@@ -1,7 +1,5 @@
 """What a check is given, with one thing less in it: a source lost, or a question not asked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import fields, is_dataclass, replace
 from typing import Any

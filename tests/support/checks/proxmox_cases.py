@@ -1,7 +1,5 @@
 """Ways to make a well cluster ill, and how each check is then run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

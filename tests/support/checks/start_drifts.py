@@ -1,7 +1,5 @@
 """Drifts of what a healthy host's containers and mounts find when they start."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable
 from typing import Any

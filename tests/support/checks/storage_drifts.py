@@ -1,7 +1,5 @@
 """Drifts of what lies below a healthy host's file systems, and of how it starts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.model.hosts.boot import HostBootFacts

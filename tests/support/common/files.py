@@ -1,7 +1,5 @@
 """Write files for a test."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 

@@ -1,7 +1,5 @@
 """List the import statements of a module."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from functools import cache

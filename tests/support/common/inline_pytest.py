@@ -1,7 +1,5 @@
 """A run of pytest inside a test, in this process: all that it needs is imported already."""
 
-from __future__ import annotations
-
 import operator
 import sys
 import warnings

@@ -1,7 +1,5 @@
 """Load plugins into a nested pytest run, without reading every package's metadata again."""
 
-from __future__ import annotations
-
 from importlib.metadata import entry_points
 
 import pytest

@@ -1,7 +1,5 @@
 """Finds commands in the product's texts, and holds them against the host that they are for."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

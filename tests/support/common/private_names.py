@@ -1,7 +1,5 @@
 """Find uses of pytest's private names in source code."""
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache

@@ -1,7 +1,5 @@
 """What an ordinary user, and root in most containers, do not have."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -5,8 +5,6 @@ comments, substitutions, compound commands, case patterns, functions, redirectio
 read wrongly becomes a command that is on no list, so that an error here is never silent.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterator

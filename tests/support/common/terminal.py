@@ -1,7 +1,5 @@
 """Read the output of a pseudo-terminal."""
 
-from __future__ import annotations
-
 import os
 
 

@@ -3,8 +3,6 @@
 Its own default asks a million characters for their code first, which takes seconds.
 """
 
-from __future__ import annotations
-
 from hypothesis import strategies as st
 
 CHARACTERS = st.characters(exclude_categories=["Cs"])

@@ -1,7 +1,5 @@
 """Waiting with a bound, and an event loop whose time costs nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 import time

@@ -1,7 +1,5 @@
 """Another user of the same machine: a child process that has given its rights away."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

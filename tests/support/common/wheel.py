@@ -3,8 +3,6 @@
 No registry is asked: everything else is that of the environment in which the tests run.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

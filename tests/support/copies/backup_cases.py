@@ -1,7 +1,5 @@
 """Faulty and healthy backups, and their comparison with the original."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

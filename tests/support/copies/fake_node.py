@@ -1,7 +1,5 @@
 """A node with a fake qm(1), on which scripts restore and destroy copies."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

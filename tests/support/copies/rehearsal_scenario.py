@@ -1,7 +1,5 @@
 """The shipped rehearsal scenario, and a batch of guests for it."""
 
-from __future__ import annotations
-
 import runpy
 
 from blackstart.copies.rehearsal.model import RestoreBatch

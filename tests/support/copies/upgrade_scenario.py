@@ -1,7 +1,5 @@
 """Run the shipped upgrade scenario on a simulated site."""
 
-from __future__ import annotations
-
 import io
 import json
 import runpy

@@ -1,7 +1,5 @@
 """Generate the marked sections of the pages for authors of scenarios and checks."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -1,7 +1,5 @@
 """The pages of the manual."""
 
-from __future__ import annotations
-
 from tests.support.paths import ROOT
 
 PAGES = [

@@ -1,7 +1,5 @@
 """The public modules of blackstart, and the names that each exports."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import pkgutil

@@ -1,7 +1,5 @@
 """Generate the reference pages for inventory keys, commands and simulated failures."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Run the drill engine on a simulated site, and record its events."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from pathlib import Path
 

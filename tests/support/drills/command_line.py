@@ -1,7 +1,5 @@
 """Starts simulated drills as people do, in an empty folder."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Every fault family on the site of the cases, by the name a case calls it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Asking guards: a healthy small site, and one thing about it changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

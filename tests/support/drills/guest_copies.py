@@ -3,8 +3,6 @@
 Only tests have them: a backup that exists in memory shows nothing of an owner's backups.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

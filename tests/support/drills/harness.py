@@ -1,7 +1,5 @@
 """One process of the harness on a simulated world: drills, recovers, is asked what it left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A scripted site for faults that import MAAS boot images."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 

@@ -7,8 +7,6 @@ and each call that changes the site. A step that repeats (guard after guard) is 
 point with the same state as the one before it is not checked again.
 """
 
-from __future__ import annotations
-
 import os
 import pickle
 import shutil

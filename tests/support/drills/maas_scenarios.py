@@ -1,7 +1,5 @@
 """The shipped MAAS scenarios, and a simulated site for them."""
 
-from __future__ import annotations
-
 import runpy
 from collections.abc import Callable
 from functools import cache

@@ -1,7 +1,5 @@
 """Leave a fault open for ``recover`` to revert."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drills.faults.base import PLAN

@@ -1,7 +1,5 @@
 """A project of an owner's scenarios, whose drills on an in-memory site are recorded as real."""
 
-from __future__ import annotations
-
 import re
 import time
 from contextlib import closing

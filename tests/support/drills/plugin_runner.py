@@ -1,7 +1,5 @@
 """Run scenarios with the pytest plugin on a simulated site."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

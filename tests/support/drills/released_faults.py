@@ -1,7 +1,5 @@
 """Leave a fault open as a released version would."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from blackstart.drills.safety.journal import DrillJournal

@@ -1,7 +1,5 @@
 """A probe that returns scripted results."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 

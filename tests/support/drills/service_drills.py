@@ -1,7 +1,5 @@
 """Run simulated service drills on a node without guests."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart import default_invariants

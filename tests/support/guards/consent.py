@@ -1,7 +1,5 @@
 """Build an inventory without consent to a fault."""
 
-from __future__ import annotations
-
 from blackstart.model.site.inventory import Inventory
 from tests.support.sites.inventories import small_site
 

@@ -1,7 +1,5 @@
 """Build the running tasks that make a guard refuse a drill."""
 
-from __future__ import annotations
-
 from blackstart.model.snapshots.precondition_facts import RunningProxmoxTask
 
 

@@ -1,7 +1,5 @@
 """Describe the network path from the harness to its targets."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 

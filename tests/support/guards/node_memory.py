@@ -1,7 +1,5 @@
 """Set the memory of a cluster's nodes."""
 
-from __future__ import annotations
-
 from blackstart.model.snapshots.precondition_facts import ClusterMemory, MemoryCapacity
 from blackstart.practice.simulation.snapshot import GIB
 

@@ -1,7 +1,5 @@
 """Build a NAS outage while clients have files open for writing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A case that each guard refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Evaluate the guards at a given time of day."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 from typing import Any

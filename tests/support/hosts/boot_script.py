@@ -1,7 +1,5 @@
 """Sections of the boot script run here, on directories and programs of the test."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

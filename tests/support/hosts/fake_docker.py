@@ -3,8 +3,6 @@
 A service runs while ``up/NAME`` exists, and cannot start while ``broken/NAME`` does.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from dataclasses import replace

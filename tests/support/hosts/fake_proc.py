@@ -4,8 +4,6 @@ Every path of the kernel is redirected to a directory, so no script reaches the 
 ``kill`` is replaced too, and only removes a process's files.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Runners for tests: one that runs commands on this very machine, one that makes answers up."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable, Mapping

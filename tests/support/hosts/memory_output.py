@@ -1,7 +1,5 @@
 """The kernel's memory statistics and OOM messages."""
 
-from __future__ import annotations
-
 BOOT = "1a0b0e3e-0000-4000-8000-00000000b007"
 MEMINFO = "MemTotal: 4194304 kB\nMemAvailable: 2097152 kB\nSwapFree: 0 kB\n"
 HEAD = "oom-kill:constraint=CONSTRAINT_NONE,nodemask=(null),cpuset=/,mems_allowed=0,"

@@ -1,7 +1,5 @@
 """Read past boots from journal entries."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Find the commands in a shell script that could change a host."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.drivers.sections import build_script

@@ -1,7 +1,5 @@
 """Save and load recordings."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Replay the recorded reboots through the comparison, and print misses and false alarms."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A site whose hosts answer as a test says, command by command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 

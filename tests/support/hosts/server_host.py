@@ -1,7 +1,5 @@
 """Hosts with addresses, NAT rules and UDP sockets, on which a server can be located."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

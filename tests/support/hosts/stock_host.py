@@ -1,7 +1,5 @@
 """The output of the collecting script on a small server, and a runner that prints it."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``addresses-stable``."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from tests.support.invariants.drill_evidence import MACS, good, put, seen
 

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``boot-order-as-predicted``."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.outages.boot_schedule import BootPredictionInputs
 from blackstart.model.outages.samples import ProbeSeries

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``containers-run``."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.snapshots.facts import ComposeContainer
 from tests.support.invariants.drill_evidence import WEB, good, lost, put, seen

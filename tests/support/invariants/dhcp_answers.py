@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``dhcp-answers``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """One drill that went well, as evidence, and ways to make it go otherwise."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from typing import Any, Literal

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``guests-boot``."""
 
-from __future__ import annotations
-
 from tests.support.invariants.drill_evidence import good, put, seen, series, with_series
 
 BROKEN = {

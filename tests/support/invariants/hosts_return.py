@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``hosts-return``."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from tests.support.invariants.drill_evidence import good, put, seen, series, site
 

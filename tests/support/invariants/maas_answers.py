@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``maas-answers``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.model.network.maas_facts import MaasFacts

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``mounts-answer``."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from tests.support.invariants.drill_evidence import MEDIA as WELL
 from tests.support.invariants.drill_evidence import When, good, put, seen, series, with_series

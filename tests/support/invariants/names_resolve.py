@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``names-resolve``."""
 
-from __future__ import annotations
-
 from tests.support.invariants.drill_evidence import good, put, seen, series, with_series
 
 BOX, WWW = "names.ns/box.lab.test", "names.ns/www.lab.test"

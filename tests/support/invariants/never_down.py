@@ -1,7 +1,5 @@
 """Drill evidence for groups whose members must never all be down."""
 
-from __future__ import annotations
-
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.never_down import never_all_down
 from blackstart.model.outages.samples import ProbeSeries

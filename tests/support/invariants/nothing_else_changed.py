@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``nothing-else-changed``."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from tests.support.invariants.drill_evidence import WEB, seen

@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``reservations-kept``."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

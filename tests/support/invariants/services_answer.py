@@ -1,7 +1,5 @@
 """Drill evidence for the invariant ``services-answer``."""
 
-from __future__ import annotations
-
 from tests.support.invariants.drill_evidence import good, series, with_series
 
 SHOP = "service/shop"

@@ -1,7 +1,5 @@
 """Drill evidence in which virtual addresses move between hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A host with systemd and sshd, on which drills break a real service."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import date, timedelta
 

@@ -3,8 +3,6 @@
 Its image, its ``qm`` and its guests are the rack's own; ``/etc/pve`` is a plain directory.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime

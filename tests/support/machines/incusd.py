@@ -4,8 +4,6 @@ Its instances are unprivileged containers of one busybox. Virtual machines would
 computer's KVM and vsock, which no namespace keeps apart.
 """
 
-from __future__ import annotations
-
 import io
 import platform
 import shutil

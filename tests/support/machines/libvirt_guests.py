@@ -1,7 +1,5 @@
 """Guests as people have them, for a genuine libvirt: names, states, disks and networks."""
 
-from __future__ import annotations
-
 from xml.sax.saxutils import escape
 
 from tests.support.machines.libvirtd import EMULATOR, virsh

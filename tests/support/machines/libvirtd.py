@@ -4,8 +4,6 @@ Its guests have no disk to boot from and stay in their firmware: enough for stat
 what a start is refused for.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 It boots within two seconds, sees the computer's files read-only, and is gone with its processes.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Run a rehearsal on one hypervisor of the rack."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Mapping

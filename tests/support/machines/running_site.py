@@ -4,8 +4,6 @@ Beside what ``hypervisor.py`` has, its guests run, and its API and its sshd answ
 its own, which has the addresses of the rack's.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

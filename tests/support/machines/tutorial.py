@@ -1,7 +1,5 @@
 """The computer of the tutorial, on a network of its own, and without an ssh server."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """The rack's own command line, as a person calls it."""
 
-from __future__ import annotations
-
 import json
 import operator
 import subprocess

@@ -1,7 +1,5 @@
 """Add a plain service and consents to the guest that every Proxmox VE topology has."""
 
-from __future__ import annotations
-
 import shlex
 
 from tests.support.rack.command import on

@@ -1,7 +1,5 @@
 """Misconfigurations of the rack that have no effect until the next boot."""
 
-from __future__ import annotations
-
 from blackstart.practice.rack.topology import PVE, RackGuest
 from tests.support.rack.command import on
 

@@ -1,7 +1,5 @@
 """A drill on the rack by the command that a person types, and the places that tell of it."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """A machine that records the commands of its management controller."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.practice.rack.power import PowerState, RestorePolicy

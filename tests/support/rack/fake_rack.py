@@ -1,7 +1,5 @@
 """Fixtures for a rack without running machines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit

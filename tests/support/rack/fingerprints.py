@@ -1,7 +1,5 @@
 """What every machine and guest of the rack is like (``fingerprint.sh``), and what differs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Build systemd units for the rack's guests."""
 
-from __future__ import annotations
-
 UNITS = "etc/systemd/system"
 WANTS = f"{UNITS}/multi-user.target.wants"
 

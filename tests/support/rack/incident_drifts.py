@@ -1,7 +1,5 @@
 """One drift with a drill, a healthy site, and records of how its replay may go."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.results.finding import Finding, FindingImpact, Severity

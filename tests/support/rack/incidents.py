@@ -1,7 +1,5 @@
 """The shipped incidents."""
 
-from __future__ import annotations
-
 from blackstart.practice.replay.loading import cases, load_all
 from tests.support.paths import ROOT
 from tests.support.rack.incident_drifts import KNOWN

@@ -7,8 +7,6 @@ SIGKILL: nothing of it can tidy up. Whoever starts it gives it a process group o
 commands sent to hosts match in this order. It dies when the last of them has returned.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -1,7 +1,5 @@
 """What the kill sweep on the rack is made of: points, a harness to kill, and what is left of it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """This very process inside the rack's network, for tests that drive it by library."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager

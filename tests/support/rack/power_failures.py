@@ -1,7 +1,5 @@
 """Make a management controller of the rack ignore a power command."""
 
-from __future__ import annotations
-
 import requests
 
 from blackstart.practice.rack import enter

@@ -4,8 +4,6 @@ Each function takes further changes, by paths such as ``guests/maas/ssh``, and o
 everything. A failing drill waits for its budgets, so they are short.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The smallest topology: one hypervisor, one NAS, one guest."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 
 from blackstart.practice.rack.topology import RackGuest, RackMachine, RackTopology

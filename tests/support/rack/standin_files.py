@@ -1,7 +1,5 @@
 """What a stand-in ships, laid out as on its machine, and Python run there as the machine's own."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterable

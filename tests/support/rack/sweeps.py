@@ -1,7 +1,5 @@
 """Select a seeded sample of the tests that have a ``sweep`` marker."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Find the facts that a driver could not read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.model.snapshots.facts import Observed, Record

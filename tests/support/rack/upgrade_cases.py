@@ -1,7 +1,5 @@
 """Twelve upgrades that go wrong, each beside a neighbour that goes well. Both begin alike."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace

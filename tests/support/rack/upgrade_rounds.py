@@ -1,7 +1,5 @@
 """The batches in which the upgrade cases run on the rack."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.support.rack.upgrade_cases import CASES, Side

@@ -1,7 +1,5 @@
 """Runs the cases of ``upgrade_cases.py`` on a site, by the commands that a person types."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

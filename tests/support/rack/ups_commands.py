@@ -1,7 +1,5 @@
 """Build commands for the rack's UPS."""
 
-from __future__ import annotations
-
 from blackstart.model.faults.practice_ups import EmulatedUpsSettings, PowerSequenceRequest
 
 

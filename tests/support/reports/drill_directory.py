@@ -4,8 +4,6 @@ The journal goes through the real ``DrillJournal``; the clock is set by hand, so
 story gives the same bytes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Forecasts for tests of what shows them."""
 
-from __future__ import annotations
-
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import (
     CriticalPath,

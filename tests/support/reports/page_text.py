@@ -1,7 +1,5 @@
 """Extract text from the status page."""
 
-from __future__ import annotations
-
 import re
 from xml.etree.ElementTree import fromstring
 

@@ -1,7 +1,5 @@
 """Write the stored drills of a small site, whose hosts are judged by the real comparison."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from copy import deepcopy

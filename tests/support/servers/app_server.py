@@ -1,7 +1,5 @@
 """An application served over TLS on loopback, from a thread of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import threading

@@ -1,7 +1,5 @@
 """DHCP servers on loopback: each answers what a test tells it, to whoever asked."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import threading

@@ -1,7 +1,5 @@
 """A fake name server on a virtual clock."""
 
-from __future__ import annotations
-
 from blackstart.model.snapshots.facts import Observed
 
 

@@ -1,7 +1,5 @@
 """Build a JSON API client for a test server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.drivers.https import HttpTimeouts, JsonApiClient, TlsVerifyOptions

@@ -1,7 +1,5 @@
 """Small real servers on loopback that tests stop and start again."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time

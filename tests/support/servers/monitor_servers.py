@@ -1,7 +1,5 @@
 """Start genuine monitors in a PID namespace, so that discovery finds no others."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import socket

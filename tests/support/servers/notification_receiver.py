@@ -1,7 +1,5 @@
 """Stands for a service that messages go to, on this computer."""
 
-from __future__ import annotations
-
 import json
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any

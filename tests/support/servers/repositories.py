@@ -1,7 +1,5 @@
 """A package repository and a container registry on loopback."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

@@ -6,8 +6,6 @@ and ``/settings/relay/N``; later generations: the ``Switch`` and ``Input`` compo
 and ``HandleHttpCommand`` in its source.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

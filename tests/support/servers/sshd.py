@@ -1,7 +1,5 @@
 """A real sshd on loopback, with keys of its own, that a test starts and ends by process id."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

@@ -1,7 +1,5 @@
 """A CA, certificates, and a small HTTPS server on loopback that answers what a test tells it."""
 
-from __future__ import annotations
-
 import ipaddress
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Build the Ceph output for each host of a recorded site."""
 
-from __future__ import annotations
-
 from tests.support.vendors.ceph_hosts import HOSTS, output
 
 

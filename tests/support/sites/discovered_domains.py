@@ -1,7 +1,5 @@
 """Run discovery on a libvirt host with a fake virsh."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

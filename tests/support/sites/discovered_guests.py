@@ -1,7 +1,5 @@
 """Build guests as ``blackstart discover`` finds them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredGuest

@@ -1,7 +1,5 @@
 """Hosts behind a real sshd, for ``blackstart discover``."""
 
-from __future__ import annotations
-
 import json
 import os
 import pwd

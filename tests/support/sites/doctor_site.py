@@ -1,7 +1,5 @@
 """Contacts of the doctor that a test chooses, and a site for them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.drivers.base import CommandRunner

@@ -1,7 +1,5 @@
 """Copy a recorded site, edit its inventory, and verify it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Sites of any size for the boot graph, and ways to make each of them another one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

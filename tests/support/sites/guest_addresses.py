@@ -3,8 +3,6 @@
 ``box`` is reserved in MAAS, ``far`` has a static address, ``lab`` is meant to be off.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.network.address_book import IpAddressTable

@@ -1,7 +1,5 @@
 """A site whose guests are read through their hypervisor."""
 
-from __future__ import annotations
-
 from blackstart.model.site.inventory import Inventory
 
 

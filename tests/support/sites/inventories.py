@@ -1,7 +1,5 @@
 """A small declared site for tests: two hypervisors, four guests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """The declaration and facts of a k3s cluster with embedded etcd."""
 
-from __future__ import annotations
-
 from blackstart.model.snapshots.k3s_facts import K3sFacts, K3sNode, K3sServer
 from blackstart.practice.simulation.snapshot import observed
 

@@ -5,8 +5,6 @@ with what a host would print there. If it has a ``pvesh``, commands that use it 
 This runs without blackstart, since every command starts it anew.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """A made-up site on loopback: the stand-in's API over TLS, and an sshd that plays its hosts."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shlex

@@ -1,7 +1,5 @@
 """A MAAS that is well, as facts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.network.maas_facts import (

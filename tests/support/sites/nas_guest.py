@@ -1,7 +1,5 @@
 """A site whose NAS is a guest of the hypervisor ``pve``, with the client ``desk`` beside it."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """A simulated site whose NAS has no ssh login."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drivers.base import SiteDrivers

@@ -1,7 +1,5 @@
 """The site of ``guest_addresses``, in which the node ``nas`` is a client of MAAS's DHCP server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.network.site_network import HostNetwork, SiteNetwork

@@ -1,7 +1,5 @@
 """A made-up site that goes down and comes back by rules of its own, to forecast against."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Plain hosts behind a real sshd, and a runner of commands against them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Calculate the power forecast of a site with unreachable hosts."""
 
-from __future__ import annotations
-
 from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory

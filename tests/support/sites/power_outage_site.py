@@ -1,7 +1,5 @@
 """A simulated site of which every machine consents to lose its power at once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Power setups for tests: a small site to change, and random ones."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

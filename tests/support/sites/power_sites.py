@@ -1,7 +1,5 @@
 """A NAS with a UPS and two hypervisors that obey it, as their answers to the boot script."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Changes to a recorded site that affect the preconditions of an operation."""
 
-from __future__ import annotations
-
 UPS = {"ups": {"host": "pve2", "name": "big"}}
 
 

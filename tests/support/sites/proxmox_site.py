@@ -1,7 +1,5 @@
 """A cluster that is well, as facts: two nodes with a guest each, a NAS, a backup server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.model.hypervisors.proxmox_facts import (

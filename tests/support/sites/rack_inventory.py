@@ -1,7 +1,5 @@
 """The inventory that is shipped, read once for all tests: to read it takes half a second."""
 
-from __future__ import annotations
-
 from blackstart.loader.inventory import load
 from tests.support.paths import ROOT
 

@@ -1,7 +1,5 @@
 """Build a collector of the facts that only checks use."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """Build measured recovery times for forecasts."""
 
-from __future__ import annotations
-
 from blackstart.predict.forecast.predict import forecast
 
 

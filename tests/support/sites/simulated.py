@@ -1,7 +1,5 @@
 """Simulated sites whose drills count, for tests of all that is made of drills."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.drivers.base import SiteDrivers

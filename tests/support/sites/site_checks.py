@@ -1,7 +1,5 @@
 """Run the checks on a recorded site."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

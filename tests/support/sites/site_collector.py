@@ -1,7 +1,5 @@
 """Build a snapshot collector with fake drivers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

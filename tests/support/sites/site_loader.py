@@ -10,8 +10,6 @@ maas.yaml          the same of MAAS
 warnings.txt       ``CHECK [TARGET]: WHY``: what its owner is thankful to be told
 """
 
-from __future__ import annotations
-
 import re
 import uuid
 from collections.abc import Iterator, Mapping

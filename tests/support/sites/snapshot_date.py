@@ -1,7 +1,5 @@
 """The date on which tests compare snapshots."""
 
-from __future__ import annotations
-
 from datetime import date
 
 TODAY = date(2026, 6, 15)

@@ -1,7 +1,5 @@
 """Builders of system states before and after an upgrade."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_address
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Build the output of three Ceph hosts from recorded answers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 

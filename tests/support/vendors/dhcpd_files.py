@@ -1,7 +1,5 @@
 """Files as ISC dhcpd and MAAS write them: a small one of each, and the recorded ones."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.paths import SHARED

@@ -1,7 +1,5 @@
 """A libvirt host whose virsh prints scripted output."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any

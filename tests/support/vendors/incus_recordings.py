@@ -4,8 +4,6 @@
 and writes the recording for its version.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 import time

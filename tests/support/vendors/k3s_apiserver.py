@@ -1,7 +1,5 @@
 """A real kube-apiserver and etcd on loopback, with the authentication settings of k3s."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from collections.abc import Iterator

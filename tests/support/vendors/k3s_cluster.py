@@ -1,7 +1,5 @@
 """The k3s stand-in as a cluster of three on loopback, as it is shipped: standard library only."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """The expected shapes of Kubernetes API responses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from jsonschema import Draft202012Validator

@@ -1,7 +1,5 @@
 """Hook files, and whether libvirt can run each."""
 
-from __future__ import annotations
-
 RAN = "echo $1 $2 >>/run/hook-ran\n"
 CASES = [
     (f"#!/bin/sh\n{RAN}", "755", "runs", "runs"),

@@ -1,7 +1,5 @@
 """Which of the recorded exchanges concern the driver, and why the rest does not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from tests.support.vendors.maas_recorded import Exchange, exchanges

@@ -1,7 +1,5 @@
 """Build the endpoint of a MAAS server on loopback."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.support.vendors.maas_recorded import exchanges

@@ -1,7 +1,5 @@
 """The rack's own MAAS: its first state, with keys made up here."""
 
-from __future__ import annotations
-
 from blackstart.drivers.maas.api import MaasApiKey
 from blackstart.practice.rack.seed import dns, maas
 from blackstart.practice.rack.standins.maas.first_state import InitialMaasSettings, first_state

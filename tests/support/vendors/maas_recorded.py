@@ -4,8 +4,6 @@ The server checks a login as MAAS does (maasserver/api/auth.py): PLAINTEXT, the 
 timestamp within 300 s, a nonce that was not used before; and refuses in the recorded words.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -5,8 +5,6 @@ same place (``happen``, ``BETWEEN``): that the answers around it are right is st
 work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any

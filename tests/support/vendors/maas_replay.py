@@ -1,7 +1,5 @@
 """The recorded requests sent to the stand-in, and what of its answers must be the same."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import re

@@ -1,7 +1,5 @@
 """A MAAS stand-in on loopback: its files in a directory, its services a dictionary."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import sys

@@ -1,7 +1,5 @@
 """Scripted responses of the monitors' APIs, on a virtual clock. Times count from the fault."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Twelve histories that ``benchmarks/nut_histories.py`` plays with NUT's own programs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

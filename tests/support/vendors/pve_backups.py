@@ -1,7 +1,5 @@
 """Backup archives for the Proxmox VE stand-in."""
 
-from __future__ import annotations
-
 import subprocess
 
 from tests.support.vendors.pve_site import SiteNode

@@ -4,8 +4,6 @@ Each file begins with the request (a curl command line, or verb and path), then
 the answer with status line, headers and body.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

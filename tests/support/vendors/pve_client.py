@@ -1,7 +1,5 @@
 """Asking an API, on loopback or on the rack, and waiting for its tasks."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

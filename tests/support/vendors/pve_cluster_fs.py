@@ -4,8 +4,6 @@
 that they can be killed; only corosync and the mount are replaced.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Collect facts from the Proxmox VE stand-in, and record the requests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

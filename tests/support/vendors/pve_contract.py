@@ -4,8 +4,6 @@ A subclass brings the fixture ``subject``: an API with a QEMU guest and a
 container on it that may be looked at.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An auditor's token and a Corosync configuration for the Proxmox VE stand-in."""
 
-from __future__ import annotations
-
 from blackstart.practice.rack.standins.pve.accounts import hashed_token
 from tests.support.vendors.pve_client import Api
 from tests.support.vendors.pve_site import SiteNode

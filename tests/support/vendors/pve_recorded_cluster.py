@@ -1,7 +1,5 @@
 """A cluster that answers as genuine ones were recorded to, and our command typed at it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

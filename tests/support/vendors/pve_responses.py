@@ -1,7 +1,5 @@
 """Recorded answers of the genuine Proxmox VE API, as replies of a test's server."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

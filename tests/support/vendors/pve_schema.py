@@ -5,8 +5,6 @@ property is required unless ``optional``, more properties are allowed unless
 ``additionalProperties`` is 0.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A stand-in on loopback: the real application over TLS, guests that are only remembered."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """An API token for tests of the Proxmox VE driver."""
 
-from __future__ import annotations
-
 from blackstart.drivers.proxmox.api import ProxmoxApiToken
 
 SECRET = "5e3a9f10-0000-4000-8000-7c0ffee00001"

@@ -1,7 +1,5 @@
 """Stand-in or recorded servers that remember what they were asked, and our commands at them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

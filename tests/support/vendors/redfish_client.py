@@ -1,7 +1,5 @@
 """Build a Redfish driver for the rack's management controller."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver

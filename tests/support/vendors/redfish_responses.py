@@ -1,7 +1,5 @@
 """Responses of a Redfish service."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

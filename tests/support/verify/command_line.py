@@ -1,7 +1,5 @@
 """Run ``blackstart verify`` on simulated sites."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """An inventory and findings from which ``verify`` makes a decision."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from blackstart.model.results.finding import Finding, FindingImpact, Severity

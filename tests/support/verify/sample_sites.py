@@ -1,7 +1,5 @@
 """Findings of sample sites, for tests of the output of ``verify``."""
 
-from __future__ import annotations
-
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict

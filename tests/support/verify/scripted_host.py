@@ -1,7 +1,5 @@
 """A scripted host behind the real commands: only ssh, the checks and QEMU are replaced."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The checks of addresses, each green, red with its fix, and unproven."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every check of backups and power: green, red, unproven."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.site.power_switch import PowerSwitch

@@ -1,7 +1,5 @@
 """Every check of the order of a boot shown green, red, unproven, and not applicable."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What starts, and what is lost without some of it, against the plain definition."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

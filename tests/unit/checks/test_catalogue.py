@@ -1,7 +1,5 @@
 """``docs/reference/checks-catalogue.md`` is made from the marks and docstrings of ``checks/``."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

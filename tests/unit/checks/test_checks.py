@@ -1,7 +1,5 @@
 """Checks of a cluster through pytest: one finding a target, and exit codes that tell."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

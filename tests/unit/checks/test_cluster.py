@@ -1,7 +1,5 @@
 """Every check of stores, memory and the cluster: green, red, unproven."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import Found

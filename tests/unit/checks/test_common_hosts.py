@@ -1,7 +1,5 @@
 """What common, healthy hosts really show, and no check may take for an ill."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The inventory refuses Compose names that a drill could not use."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

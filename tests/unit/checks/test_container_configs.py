@@ -1,7 +1,5 @@
 """The fix for a container's configuration error, and the weight of a test that did not run."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The checks of DHCP shown green, red, unproven, and not applicable."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a domain names is looked for by the real scripts, and ``blackstart look`` records it."""
 
-from __future__ import annotations
-
 import re
 import struct
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """A finding forbids only an act that it harms: which one that is, and what else is told of it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace

@@ -4,8 +4,6 @@ What counts is the verdict of the check itself, on facts of which one is otherwi
 asked for. A new check needs a failing and a passing case in a ``.look`` file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache
 from typing import Any

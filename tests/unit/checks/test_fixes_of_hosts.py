@@ -1,7 +1,5 @@
 """A fix for a host's network or storage names the tools that this host has."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.checks.look_files import Look

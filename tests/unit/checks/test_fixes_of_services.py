@@ -1,7 +1,5 @@
 """Fixes for containers, modules and masks fit the state in which they are printed."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The check of guests' bridges shown green, red, unproven, and not applicable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Every check of a guest's start and of what it opens: green, red, unproven."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Guests under high availability are started after all others, so a drill goes on waiting."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every check of a host's own boot shown green, red with its evidence, and unproven."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.errors import Found, Unproven

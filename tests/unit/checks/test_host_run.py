@@ -1,7 +1,5 @@
 """The checks of hosts as pytest runs them: once a host, on what one look at the site gave."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

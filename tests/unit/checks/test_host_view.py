@@ -1,7 +1,5 @@
 """``HostBootView``: facts as plain values, with the evidence that follows from reading them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any

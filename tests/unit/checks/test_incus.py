@@ -1,7 +1,5 @@
 """Incus in the inventory, discovery, the doctor and the boot graph, on its recorded answers."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A site with IPv6 alone, and one with both: read, asked and judged as one with IPv4 is."""
 
-from __future__ import annotations
-
 import asyncio
 from ipaddress import IPv6Address
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every check of k3s shown green, red, unproven, and not applicable."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

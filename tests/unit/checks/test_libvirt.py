@@ -1,7 +1,5 @@
 """Guests of a libvirt host that would stay off with it: green, red, unproven."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

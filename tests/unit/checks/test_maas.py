@@ -1,7 +1,5 @@
 """Every check of MAAS shown green, red, unproven, and not applicable."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 from pathlib import Path

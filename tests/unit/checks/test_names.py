@@ -1,7 +1,5 @@
 """The check of name servers shown green, red and unproven; a blocked name is a declared one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 One that bounds the mount below the boot time of its NAS would turn another check red, and back.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """A quorum device is outside of the cluster, whatever name it is given by."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

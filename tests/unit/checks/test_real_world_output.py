@@ -1,7 +1,5 @@
 """What genuine systems say of a site that is well, and of one that is ill."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

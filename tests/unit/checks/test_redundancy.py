@@ -1,7 +1,5 @@
 """The check of groups shown green, red once for each thing that is shared, and unproven."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

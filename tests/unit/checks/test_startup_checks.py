@@ -1,7 +1,5 @@
 """What is done right in one of the usual ways is green; what nobody can see is unproven."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.checks.host_boots import answers, ask, fstab, rewritten, saying

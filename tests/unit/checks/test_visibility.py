@@ -1,7 +1,5 @@
 """The check that machines are looked at: green, red, unproven."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Every check in a site of plain hosts: what does not apply says so, and nothing stays unseen."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

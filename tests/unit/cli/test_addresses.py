@@ -1,7 +1,5 @@
 """``blackstart addresses`` as a person types it: table, findings, JSON, exit code."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

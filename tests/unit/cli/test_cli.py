@@ -1,7 +1,5 @@
 """The command line's own end: what went wrong in one line, and its exit code."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

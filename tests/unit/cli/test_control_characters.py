@@ -1,7 +1,5 @@
 """Control characters from hosts, users and their checks never reach the terminal."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

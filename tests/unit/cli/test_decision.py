@@ -1,7 +1,5 @@
 """Go, no-go, unproven: what findings decide, for which act."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """The default site: how it is set, which commands use it, and that it never arms a drill."""
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``blackstart discover`` as a person types it, at servers that answer as genuine ones do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 from pathlib import Path

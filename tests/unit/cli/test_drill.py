@@ -1,7 +1,5 @@
 """Which drills ``blackstart drill`` runs, and that it lets them put things back."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

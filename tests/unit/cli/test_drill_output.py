@@ -1,7 +1,5 @@
 """What ``blackstart drill`` prints in a pipe and on a terminal, for a simulated site."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

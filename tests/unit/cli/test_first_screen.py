@@ -1,7 +1,5 @@
 """The first screen of ``verify``: 24 rows of 80 columns, the last one for the prompt."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Sequence
 from datetime import date

@@ -1,7 +1,5 @@
 """``blackstart graph`` as a person types it: the decision first, the picture, JSON, exit code."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

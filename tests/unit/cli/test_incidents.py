@@ -1,7 +1,5 @@
 """``blackstart incidents`` as a person types it; nothing here reaches a rack."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """``blackstart init``: writes a project's files, and overwrites nothing."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

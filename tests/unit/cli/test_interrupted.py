@@ -3,8 +3,6 @@
 And it may come anywhere, also during the revert: at every line that is written or shown.
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import shutil

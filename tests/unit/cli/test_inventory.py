@@ -1,7 +1,5 @@
 """``blackstart inventory check``: one line and exit 0, or every problem and exit 2."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

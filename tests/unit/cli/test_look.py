@@ -1,7 +1,5 @@
 """What ``blackstart look`` writes: no owner's names, and checks say of it what they say there."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

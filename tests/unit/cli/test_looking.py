@@ -4,8 +4,6 @@ On loopback: a real sshd, a host that takes connections and never says a word, a
 the same; bounds a tenth of the real ones.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

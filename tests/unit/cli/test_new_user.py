@@ -3,8 +3,6 @@
 The hosts answer by real sshd servers on loopback; the reboot is simulated.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Where a command's JSON goes: a file at once or not at all, and no device is replaced by one."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

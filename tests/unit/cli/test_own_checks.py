@@ -1,7 +1,5 @@
 """An owner's checks and scenarios beside those of blackstart: they add, and hide nothing."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Recover, halt and resume as a person types them."""
 
-from __future__ import annotations
-
 import errno
 import json
 import math

@@ -1,7 +1,5 @@
 """A real terminal that is stopped (Ctrl-S) while a fault is held: the drill goes on and reverts."""
 
-from __future__ import annotations
-
 import os
 import pty
 import subprocess

@@ -1,7 +1,5 @@
 """A new user's mistakes get their cause and remedy, and assumptions are stated."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """``blackstart verify`` as a person types it, on simulated sites; and ``explain``."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

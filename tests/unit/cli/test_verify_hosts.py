@@ -1,7 +1,5 @@
 """What ``blackstart verify HOST`` refuses, with the remedy, before it judges anything."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 

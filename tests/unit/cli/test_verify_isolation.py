@@ -1,7 +1,5 @@
 """Nothing in the user's directory, settings or plugins removes a shipped check unnoticed."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Hosts on the command line are reached as OpenSSH reaches them, with real sshd servers."""
 
-from __future__ import annotations
-
 import http.server
 import os
 import pwd

@@ -1,7 +1,5 @@
 """From an inventory to drivers: references resolved first, nothing connected to."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The manual says what the code does: tables that list what the code knows are complete."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Parse the manual's commands, inventory excerpts and Python examples with the real parsers."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """What ``docs/how-to/write.md`` shows to authors works as it stands there."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -5,8 +5,6 @@ process. Started as a program it reads the answers from its arguments, and print
 the chassis.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

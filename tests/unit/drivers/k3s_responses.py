@@ -1,7 +1,5 @@
 """Answers of a Kubernetes API, in the shapes of its own documentation (v1 NodeList, Status)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

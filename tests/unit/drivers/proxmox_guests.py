@@ -1,7 +1,5 @@
 """Declared guests and the driver for them, as the tests of the Proxmox driver need them."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from typing import Any
 

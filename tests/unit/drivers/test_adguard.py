@@ -1,7 +1,5 @@
 """AdGuard Home's files: what is not a file of its own is never an empty one."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.dhcpd.adguard import DAY_S, read_adguard, read_adguard_leases

@@ -1,7 +1,5 @@
 """The DHCP client against servers on loopback: who offers, and what it takes for its own."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """A lease is taken, renewed and given back; who only offers is told from who gives."""
 
-from __future__ import annotations
-
 import time
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """DHCP messages: what a client writes, and that no damage to an answer gives another one."""
 
-from __future__ import annotations
-
 from dataclasses import fields
 from ipaddress import IPv4Address
 

@@ -1,7 +1,5 @@
 """Who offers on a wire: everybody within the window, and nobody is an answer."""
 
-from __future__ import annotations
-
 from blackstart.drivers.dhcp.client import DhcpMessageType, DhcpOfferScanner
 from tests.support.servers.dhcp_server import Asked, Script, answer, serving_beside
 

@@ -1,7 +1,5 @@
 """The configuration: what gives addresses, wherever it stands, and nothing that is not there."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.dhcpd.conf import read_configuration

@@ -4,8 +4,6 @@ What the damaged file itself says is no wrong address: dhcpd would give the same
 address of a record that was not touched, one that stands nowhere, one that was deleted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from functools import cache

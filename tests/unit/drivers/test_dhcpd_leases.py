@@ -1,7 +1,5 @@
 """The lease file: what holds is the last record, and damage is told with its line."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

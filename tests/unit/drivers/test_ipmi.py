@@ -1,7 +1,5 @@
 """Power over IPMI 2.0, at a controller that gives recorded answers, good and bad."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The JSON client of every API: one server, nothing sent twice that could matter, all bounded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The k3s driver over real TLS: the API's words, its servers in turn, the token nowhere else."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

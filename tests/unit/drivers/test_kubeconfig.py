@@ -1,7 +1,5 @@
 """Kubeconfig files as people have them: which login is taken, and what is refused, and why."""
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64encode
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Guests of libvirt, on answers as virsh gives them, through the real shell."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 from pathlib import Path

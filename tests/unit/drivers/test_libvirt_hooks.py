@@ -1,7 +1,5 @@
 """Whether libvirt can run its hooks, read from files. ``tests/machine`` asks libvirt the same."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Commands on this machine itself have the bounds and errors of those over ssh."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

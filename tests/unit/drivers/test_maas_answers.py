@@ -1,7 +1,5 @@
 """What MAAS' answers mean: small answers of our own, and anything at all in their place."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterator
 from contextlib import suppress

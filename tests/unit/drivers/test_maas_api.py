@@ -1,7 +1,5 @@
 """Calls of the MAAS API: signed anew each time, bounded, to nobody else, and nothing sent twice."""
 
-from __future__ import annotations
-
 import re
 import socket
 import threading

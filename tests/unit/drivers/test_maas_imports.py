@@ -1,7 +1,5 @@
 """An import of boot images is told by MAAS' own event log."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.drivers.maas.driver import MaasDriver

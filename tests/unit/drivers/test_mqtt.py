@@ -1,7 +1,5 @@
 """A site as a device of Home Assistant, told to a real broker on this computer."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

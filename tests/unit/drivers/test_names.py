@@ -1,7 +1,5 @@
 """Questions to a real DNS server on loopback, made of dnspython's own messages."""
 
-from __future__ import annotations
-
 import socketserver
 import threading
 import time

@@ -1,7 +1,5 @@
 """Every https client and the HTTP probe at ``[::1]``: URLs in brackets, certificates by address."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

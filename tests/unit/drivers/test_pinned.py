@@ -1,7 +1,5 @@
 """A pinned certificate: this very one on every connection, or nothing is sent."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Two protocols for one machine: the preferred one, unless it is silent."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

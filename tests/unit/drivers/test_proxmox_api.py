@@ -1,7 +1,5 @@
 """Calls of the Proxmox API: failover, the vendor's words, TLS, and nothing sent twice."""
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Iterator

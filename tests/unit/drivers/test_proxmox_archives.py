@@ -1,7 +1,5 @@
 """What a backup says of its guest, read by the code that asks the API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

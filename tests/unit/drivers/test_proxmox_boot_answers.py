@@ -1,7 +1,5 @@
 """Shapes of genuine answers that the rack has not: text for numbers, missing keys, other stores."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

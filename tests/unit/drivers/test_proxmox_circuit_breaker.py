@@ -1,7 +1,5 @@
 """A node of the cluster that hangs costs its own facts, and not those of the others."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

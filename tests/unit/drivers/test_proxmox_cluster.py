@@ -1,7 +1,5 @@
 """What the cluster does and has, against recorded answers; and what proves nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Answers of genuine nodes that are ill, and what a person is told to do about each."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Guests against recorded answers of the genuine API: what is known, and what proves nothing."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApiClient

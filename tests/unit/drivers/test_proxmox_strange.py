@@ -1,7 +1,5 @@
 """Answers that are not of the vendor's shape: not known, with the path, and never a traceback."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

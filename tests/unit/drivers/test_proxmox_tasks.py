@@ -1,7 +1,5 @@
 """Tasks, single answers and quorum against recorded answers of the genuine API."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.proxmox.api import ProxmoxApiClient

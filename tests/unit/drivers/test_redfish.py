@@ -1,7 +1,5 @@
 """Power over Redfish: one command that cuts and restores, sent once, to a verified controller."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Commands over a real sshd: results, bounds, one connection, and what happens when it breaks."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

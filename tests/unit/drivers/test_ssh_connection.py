@@ -1,7 +1,5 @@
 """What a connection refuses: keys that are unknown, changed, revoked, and logins without a key."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """An ssh connection that breaks at any step of a command gives a result or ``Unreachable``."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """An RSA key that a host refuses: told as such, whatever paramiko says of it last."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

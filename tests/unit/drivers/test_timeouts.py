@@ -1,7 +1,5 @@
 """Calls in parallel, bounded in all: what comes back, what is left behind, what is raised."""
 
-from __future__ import annotations
-
 import threading
 import time
 

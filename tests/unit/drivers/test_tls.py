@@ -1,7 +1,5 @@
 """Certificates: what is presented, and whether it verifies for the address it is reached by."""
 
-from __future__ import annotations
-
 import socket
 import time
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Answers without an end, over real TLS: each driver gives up at the bound and says so."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import tracemalloc

@@ -1,7 +1,5 @@
 """The owner of a cgroup, in Python and in the script that chooses the victim of an OOM kill."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart import ServiceTarget, oom_kill

@@ -1,7 +1,5 @@
 """Ansible inventories as people have them: read as text within bounds, each problem by its line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

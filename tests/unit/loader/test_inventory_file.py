@@ -1,7 +1,5 @@
 """Inventories: what is right loads, and what is wrong is answered with line and remedy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Faults that an owner brings along: found, consented to, planned; and what is wrong with them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The JSON schema that editors use takes what the harness takes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

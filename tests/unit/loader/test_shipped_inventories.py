@@ -1,7 +1,5 @@
 """The inventories that are shipped: the rack's agrees with the rack, the example is harmless."""
 
-from __future__ import annotations
-
 from blackstart.loader.inventory import load, parse
 from blackstart.practice.rack.network import BRIDGE
 from blackstart.practice.rack.seed import hypervisor

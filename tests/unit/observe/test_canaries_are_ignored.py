@@ -1,7 +1,5 @@
 """A canary's directory and writer are invisible to everything that reads a host."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

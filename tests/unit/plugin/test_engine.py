@@ -1,7 +1,5 @@
 """Hosts are read by the workers of a real Dask cluster: processes of their own, on loopback."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import signal

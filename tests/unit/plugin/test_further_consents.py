@@ -1,7 +1,5 @@
 """The marker's ``then`` and ``at_hypervisor`` select only the targets that have every consent."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """A scenario does not need to know whether it is only being planned."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

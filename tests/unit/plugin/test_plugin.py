@@ -1,7 +1,5 @@
 """What scripts rely on: exit codes, selection of targets, and that a plan touches nothing."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from unittest.mock import patch

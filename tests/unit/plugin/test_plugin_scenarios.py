@@ -1,7 +1,5 @@
 """A scenario passes in pytest only when its drill did."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.engine import Drill

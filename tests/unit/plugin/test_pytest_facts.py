@@ -1,7 +1,5 @@
 """The two looks at a site: side by side, and one that fails leaves the other."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """One shipped module uses private names of pytest, and it stops a run if they change."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

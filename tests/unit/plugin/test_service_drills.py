@@ -1,7 +1,5 @@
 """The fixture ``target_unit_or_container``: the collected drills, and what a plan proposes."""
 
-from __future__ import annotations
-
 import json
 from contextlib import nullcontext
 from types import SimpleNamespace

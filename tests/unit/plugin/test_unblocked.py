@@ -1,7 +1,5 @@
 """Lines for a terminal that stands still, or is gone, and a drill that goes on."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Forecasts and the census treat a NAS guest as a file server on its hypervisor."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 from blackstart.model.site.census import (

@@ -1,7 +1,5 @@
 """Users copy the built-in checks and scenarios, so those use only the current public API."""
 
-from __future__ import annotations
-
 import ast
 import re
 

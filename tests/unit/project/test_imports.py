@@ -1,7 +1,5 @@
 """Imports run one way: from each package only to those before it in ``ORDER``."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

@@ -1,7 +1,5 @@
 """Old fields, keywords and fixtures keep working, and their warnings never fail a run."""
 
-from __future__ import annotations
-
 import inspect
 import warnings
 from dataclasses import replace

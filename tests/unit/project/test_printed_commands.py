@@ -4,8 +4,6 @@
 ``tests/contract/test_fixes.py`` the options against the vendors' schemas.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Programs that tests need are fetched without installing anything."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

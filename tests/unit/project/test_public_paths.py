@@ -1,7 +1,5 @@
 """The import paths and names of released versions keep working."""
 
-from __future__ import annotations
-
 import pickle
 import subprocess
 import sys

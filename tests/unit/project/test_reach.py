@@ -1,7 +1,5 @@
 """``--for PATH`` finds the tests that reach a file."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

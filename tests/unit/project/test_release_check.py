@@ -1,7 +1,5 @@
 """Run ``tests/release.py`` with the real tox, on a project with three small stages."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Check that CI or a stage of the release check runs every test file."""
 
-from __future__ import annotations
-
 import re
 from configparser import ConfigParser
 

@@ -1,7 +1,5 @@
 """What the released versions stored, and what people wrote for them, still works unchanged."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The larger samples of stored files, which are kept outside the repository, open whole."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Test how markers divide the tests between the fast and the extended suite."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The README's commands work in any order, and the test settings name the right files."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

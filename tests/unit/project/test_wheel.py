@@ -3,8 +3,6 @@
 The machines are simulated; ``tests/rack/test_starter.py`` does the same on real ones.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A real Chromium in real time, to which every host but this one is unknown."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

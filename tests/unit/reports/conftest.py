@@ -1,7 +1,5 @@
 """What takes long is done once: Allure's installation, and a real pytest session that told it."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A pytest session of its own, in which pretended drills tell Allure."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

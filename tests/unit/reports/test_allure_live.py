@@ -1,7 +1,5 @@
 """What a running drill tells Allure, seen in the results of a real pytest session."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

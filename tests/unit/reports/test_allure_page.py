@@ -1,7 +1,5 @@
 """Allure's page is changed only where it is as expected, and refused where it is not."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from gzip import compress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The report's metadata, and results made up for drills whose pytest died."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The boot graph's picture: everything has its place, cycles are seen without colour."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The pages in a real browser: they open from disk and from a web server, and ask no other host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path

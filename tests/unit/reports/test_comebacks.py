@@ -1,7 +1,5 @@
 """When everything came back in earlier drills, from their summaries and journals."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

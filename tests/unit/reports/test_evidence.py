@@ -1,7 +1,5 @@
 """A pack of evidence shows every later change, and the place of a drill among all of its site."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

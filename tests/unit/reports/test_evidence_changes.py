@@ -1,7 +1,5 @@
 """Ten thousand changes to packs, each of which ``blackstart evidence verify`` finds."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """A pack says who was told and which backups there were; packs of format 1 are read as before."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from pathlib import Path

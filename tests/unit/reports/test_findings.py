@@ -1,7 +1,5 @@
 """Findings stay open, with owner and date, until a later run shows them green."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable

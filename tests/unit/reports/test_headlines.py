@@ -1,7 +1,5 @@
 """The one screen of a drill: few lines, the decision among them, whatever was said."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

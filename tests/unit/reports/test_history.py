@@ -1,7 +1,5 @@
 """Past drills together: what is slower, flaky, failed, unreadable or was never drilled."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, date, datetime
 from pathlib import Path

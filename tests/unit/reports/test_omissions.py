@@ -1,7 +1,5 @@
 """A run's short output names each gap once, and only counts what was not tested."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.results.host_comparison import HostStateDiff

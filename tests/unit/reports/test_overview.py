@@ -1,7 +1,5 @@
 """The first page of a report: what counts, in its order, from whatever records there are."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

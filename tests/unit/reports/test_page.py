@@ -1,7 +1,5 @@
 """The status page of a site with stored drills."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path

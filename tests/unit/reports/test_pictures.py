@@ -1,7 +1,5 @@
 """The pictures show the bounds they claim, in the order of the house."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Writing a report: with Allure's page where that can be made, and always with the first page."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -1,7 +1,5 @@
 """No view presents a drill from inside as a client's view."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """A weaker pass hides no stronger failure: in the findings, the history, metrics and reports."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path

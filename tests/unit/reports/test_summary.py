@@ -1,7 +1,5 @@
 """The summary is a pure function of the drill's directory, whole or cut short."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

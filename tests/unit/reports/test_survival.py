@@ -1,7 +1,5 @@
 """The table of what each service survives claims only what a real drill has shown."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Few lines, the decision first, greppable, legible without colour."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

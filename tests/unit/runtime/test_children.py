@@ -1,7 +1,5 @@
 """Child processes ignore the working directory and do not outlive a killed parent."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

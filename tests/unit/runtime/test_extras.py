@@ -1,7 +1,5 @@
 """What needs a missing package names the command that installs it; a drill goes on."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

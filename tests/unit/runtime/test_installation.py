@@ -1,7 +1,5 @@
 """The commands that blackstart names for installing what is missing: they work as printed."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """blackstart's own commands, as messages print them."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Marked secrets go through everything that a site keeps, prints and sends: none arrives."""
 
-from __future__ import annotations
-
 import json
 from itertools import count
 from pathlib import Path

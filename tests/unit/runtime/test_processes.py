@@ -1,7 +1,5 @@
 """pytest runs in a fork where that is safe, and behaves there as in a new interpreter."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

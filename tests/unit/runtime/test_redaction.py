@@ -1,7 +1,5 @@
 """Secrets of others are known by their shape, and stand in nothing that a drill writes."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import replace

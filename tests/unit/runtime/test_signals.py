@@ -1,7 +1,5 @@
 """What would end a process becomes Ctrl-C, at once or where nothing is half begun."""
 
-from __future__ import annotations
-
 import os
 import signal
 

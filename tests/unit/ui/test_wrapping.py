@@ -1,7 +1,5 @@
 """Labelled lines are wrapped at words on a terminal, and commands stay valid."""
 
-from __future__ import annotations
-
 import io
 import shlex
 

@@ -3,8 +3,6 @@
 Only an observation creates an excuse. A log line, or an earlier twin, can refute one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

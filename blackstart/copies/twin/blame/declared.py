@@ -1,7 +1,5 @@
 """Find the excuses that need no experiment, because a configuration declares the dependency."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address

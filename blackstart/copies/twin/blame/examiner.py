@@ -1,7 +1,5 @@
 """Find the cause of each loss in the twin's logs, and attribute it to the host or to the twin."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

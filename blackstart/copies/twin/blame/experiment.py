@@ -7,8 +7,6 @@ The observer needs Perl, cgroup v2 and BPF in the twin. Without them, all traffi
 restart counts as that service's own.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections import Counter

@@ -3,8 +3,6 @@
 The file is JSON: ``{"format": 1, "services": {"app.service": ["192.0.2.50 port 1883"]}}``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Gather the observations about the services that a twin has lost, and have them judged."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

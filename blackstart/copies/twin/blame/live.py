@@ -1,7 +1,5 @@
 """The evidence that comes from the real host, which is only read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial

@@ -3,8 +3,6 @@
 ``examiner`` adds those that only an observation of the twin shows.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace

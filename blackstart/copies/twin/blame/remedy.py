@@ -1,7 +1,5 @@
 """Name the command that tests a service together with the machines that it needs."""
 
-from __future__ import annotations
-
 import shlex
 
 from blackstart.copies.twin.blame.decision import MissingTwinDependency

@@ -1,7 +1,5 @@
 """Name, query, start and stop the units and containers of a twin."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

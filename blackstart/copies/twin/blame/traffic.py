@@ -1,7 +1,5 @@
 """Work out from a service's packets which of its connections and DNS lookups failed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

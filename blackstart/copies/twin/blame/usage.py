@@ -1,7 +1,5 @@
 """Read what a running host's services hold: devices, files on network mounts, and peers."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

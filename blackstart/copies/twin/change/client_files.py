@@ -1,7 +1,5 @@
 """Adapt this computer's name and ssh settings for the sandbox, which has no DNS or jump host."""
 
-from __future__ import annotations
-
 import glob
 import os
 import pwd

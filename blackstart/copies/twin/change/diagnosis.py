@@ -1,7 +1,5 @@
 """Explain why a change failed or locked ssh out, and whether only a twin would have that."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Download the packages and container images that a change needs, and send them to the twin."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """List what a change did to a twin: packages, files in /etc, units, ports, containers, mounts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Turn the result of a change on a twin into findings, summary lines and JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ Run as a module by ``sandbox``, with the descriptors of the request (JSON) and o
 listener is sent through that socket, followed by ``READY`` or by the text of an error.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import json

@@ -7,8 +7,6 @@ Writes stay in memory, so they do not reach a network file system either.
 The caller must be in new user, mount and PID namespaces.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import platform

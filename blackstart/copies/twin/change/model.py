@@ -1,7 +1,5 @@
 """The change that an owner wants to try, and the checks under which its result is reported."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The only two ways out of the sandbox: TCP connections to a twin, and signatures of an agent."""
 
-from __future__ import annotations
-
 import socket
 import struct
 import threading

@@ -1,7 +1,5 @@
 """Run a change in the background: a script in the twin, or a command on this computer."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import socket

@@ -1,7 +1,5 @@
 """Run a command on this computer so that it can reach nothing but a twin."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

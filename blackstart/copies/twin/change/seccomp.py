@@ -1,7 +1,5 @@
 """Forbid the socket families that a network namespace does not confine, such as vsock."""
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import platform

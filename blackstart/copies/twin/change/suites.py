@@ -1,7 +1,5 @@
 """Judge an owner's testinfra suites by their last run in a twin (``--testinfra``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.copies.twin.findings import TwinFindingFactory

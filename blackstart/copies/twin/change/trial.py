@@ -1,7 +1,5 @@
 """Try a change: after the twin's usual boots, apply it, compare, reboot, and compare again."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Snapshot the subvolumes of btrfs file systems, and save the rest of their metadata."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

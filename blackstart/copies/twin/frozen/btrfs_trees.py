@@ -8,8 +8,6 @@ from the new one, and keeps the nodes that both share.
 The offsets are those of the structures in Linux's ``linux/btrfs_tree.h``.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Change a real host as a drill does: under the site lock, a journal and a dead-man timer."""
 
-from __future__ import annotations
-
 import shutil
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Read a host's disks, with some regions replaced by snapshots or by saved copies."""
 
-from __future__ import annotations
-
 import threading
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Take a host's snapshots, watch them while they are read, and remove them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager

@@ -1,7 +1,5 @@
 """Read how a host's storage is laid out, and define what can be snapshotted in it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

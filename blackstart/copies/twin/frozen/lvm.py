@@ -1,7 +1,5 @@
 """Snapshot LVM volumes, and read their extents from the snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

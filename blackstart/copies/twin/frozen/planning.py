@@ -1,7 +1,5 @@
 """Decide what to snapshot on a host, without changing it."""
 
-from __future__ import annotations
-
 import secrets
 import time
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The steps that create and remove snapshots. Each accepts only names that blackstart makes."""
 
-from __future__ import annotations
-
 import shlex
 from typing import Annotated, Literal
 

@@ -8,8 +8,6 @@ dataset's directory object for good (``dsl_dir_snap_cmtime_update``). If it is t
 before 2.12 no longer recognizes the pool (``fill_fs_info``), and a host that boots from it stops.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Find out, from its hypervisor, at which IPv4 address a live virtual machine answers."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Follow the boot of a guest without a login: by its ports, its guest agent and its console."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Compare the inside of a hypervisor's containers with that in its twin, like any other host."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial

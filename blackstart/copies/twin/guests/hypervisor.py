@@ -1,7 +1,5 @@
 """The guests of one live host, and what each boot of the host's twin does to test them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Resolve a virtual machine's drives into the files on its hypervisor, with their backing files."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Translate a libvirt domain for its own twin, and park it in its hypervisor's twin."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

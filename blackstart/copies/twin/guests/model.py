@@ -1,7 +1,5 @@
 """A virtual machine as its next start would configure it, whatever the hypervisor."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Literal
 

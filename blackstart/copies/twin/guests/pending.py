@@ -6,8 +6,6 @@ machine proves such a setting only if it has that setting too.
 On Proxmox VE, only pending changes are seen, and not direct edits of the guest's file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from xml.etree.ElementTree import Element, ParseError, fromstring
 

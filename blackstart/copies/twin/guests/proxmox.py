@@ -1,7 +1,5 @@
 """Translate a Proxmox VE virtual machine for its own twin, and park it in its node's twin."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Iterator, Mapping

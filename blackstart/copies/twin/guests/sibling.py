@@ -1,7 +1,5 @@
 """Plan the QEMU that boots a hypervisor's virtual machine from its own disks, on this computer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

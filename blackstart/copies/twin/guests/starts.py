@@ -6,8 +6,6 @@ its storage, bridges and hooks. In the next boot the hypervisor starts it by its
 order.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """List the guests that run on a live hypervisor, whether the inventory declares them or not."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

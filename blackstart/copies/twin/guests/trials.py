@@ -1,7 +1,5 @@
 """Boot each virtual machine of a hypervisor as a twin of its own, one after another."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import replace

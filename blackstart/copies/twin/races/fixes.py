@@ -1,7 +1,5 @@
 """Propose the commands that end a race, without creating an ordering cycle."""
 
-from __future__ import annotations
-
 from blackstart.copies.twin.races.model import (
     DependentServiceFailure,
     ServiceDependencyGraph,

@@ -3,8 +3,6 @@
 The twin ends a hold by itself, because ssh may be among the services that wait.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The providers and consumers of a host, and the plan and result of one delayed boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto

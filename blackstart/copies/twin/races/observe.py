@@ -4,8 +4,6 @@ A service that keeps running and only logs a new error is a possible race. That 
 closes no earlier finding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

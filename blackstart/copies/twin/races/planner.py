@@ -3,8 +3,6 @@
 A pair is tested in a boot that holds its provider, and nothing that its consumer waits for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 

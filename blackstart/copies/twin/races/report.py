@@ -1,7 +1,5 @@
 """Turn the state of a search into the result that ``verify`` reports and records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.copies.twin.races.model import DELAY_S, Pair

@@ -6,8 +6,6 @@ If no drop-in can fix a race, as between two containers, its consumer is not tes
 providers.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field, replace
 

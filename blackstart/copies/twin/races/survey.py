@@ -1,7 +1,5 @@
 """Find the providers of a host that a twin can hold back, and the services that may use them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A test has at most 24 delayed boots (``search.MOST_ROUNDS``). They share one cop
 damage from one boot can make later ones unproven.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress

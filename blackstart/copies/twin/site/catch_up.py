@@ -8,8 +8,6 @@ Unlike ``verify --twin``, the diagnosis blames every failed name lookup on the m
 even for a mistyped name. It also does not use earlier twins as evidence.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import time

@@ -4,8 +4,6 @@ This is all that the drill process can ask of the process that reaches the real 
 a fixed size, and asks for the data or the digests of a range of one disk.
 """
 
-from __future__ import annotations
-
 import queue
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Boot a site's twins, and confirm with a second boot whatever fails in the first."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager

@@ -4,8 +4,6 @@ It has only what exists among the twins, and no BMC, power switch, UPS, notifica
 Every machine consents to every fault that fits it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import date
 from ipaddress import ip_address

@@ -5,8 +5,6 @@ addresses of one subnet on them, or if they have the same VLAN tag. So a host on
 meets a host that gets the same VLAN tagged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import (

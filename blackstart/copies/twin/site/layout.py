@@ -6,8 +6,6 @@ so that their firewalls treat it alike, and those of routers and name servers wi
 A subnet that has only guests is assumed to be a /24 or a /64, with its router at the first address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, ip_address, ip_interface, ip_network

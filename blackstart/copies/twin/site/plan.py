@@ -1,7 +1,5 @@
 """The plan of a site's twins: what boots with how much memory, and what differs from the site."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache

@@ -1,7 +1,5 @@
 """Switch twins off and on, in place of the real machines' BMCs and power switches."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """The process that reaches the real site. It serves the hosts' disks to the drill process."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -1,7 +1,5 @@
 """Store a failed first boot of the twins as a failed cold start, so that reports show it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import closing
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Run a site's twins in the drill process, and watch that they remain trustworthy copies."""
 
-from __future__ import annotations
-
 import re
 import socket
 import threading

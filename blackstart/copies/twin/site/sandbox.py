@@ -1,7 +1,5 @@
 """Start the drill process without access to the real network, and verify that from inside."""
 
-from __future__ import annotations
-
 import os
 import pickle
 import shutil

@@ -1,7 +1,5 @@
 """Choose the nodes that get a twin."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from blackstart.errors import UsageError

@@ -1,7 +1,5 @@
 """Answer DHCP and DNS requests in the sandbox, in place of servers that have no twin."""
 
-from __future__ import annotations
-
 import selectors
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Read the real site once: each host's hardware, and what runs on it and in its guests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Its ports are the socket pairs of QEMU's NICs, and TAP devices in the sandbox. It has no other.
 """
 
-from __future__ import annotations
-
 import os
 import selectors
 import socket

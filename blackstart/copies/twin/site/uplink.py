@@ -1,7 +1,5 @@
 """Attach the sandbox's network stack to the twins' switch, as a client and as their router."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import struct

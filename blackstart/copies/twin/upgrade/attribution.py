@@ -1,7 +1,5 @@
 """Separate the failures that an upgrade caused from those that the twin had or causes itself."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace

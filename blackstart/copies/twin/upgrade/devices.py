@@ -1,7 +1,5 @@
 """Ask a twin's kernel whether it has drivers for the host's devices, which the twin may lack."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from itertools import chain

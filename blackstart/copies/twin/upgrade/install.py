@@ -1,7 +1,5 @@
 """Plan a twin's upgrade with its own apt, download the packages here, and install them there."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What trials share that run an upgrade, a change or an owner's tests in their twin."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import Future
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """Point a twin's apt sources to another release, and fetch that release's package lists."""
 
-from __future__ import annotations
-
 import re
 from contextlib import closing
 

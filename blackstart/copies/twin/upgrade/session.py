@@ -1,7 +1,5 @@
 """Run scripts and background jobs in a twin over ssh, and transfer files to it."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Callable

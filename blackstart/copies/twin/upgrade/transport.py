@@ -4,8 +4,6 @@ The twin's own apt chooses the files and verifies their signatures. This compute
 files below the URLs of the given sources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Try a host's upgrade: after the twin's usual boots, upgrade it, reboot it, and compare again."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ the host's own jobs trigger mounts that fail. So these mounts are read once befo
 left to go idle, and are probed again after the revert.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.drills.engine.measurements.base import Measurement

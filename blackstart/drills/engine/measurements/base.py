@@ -1,7 +1,5 @@
 """The hooks of a measurement, in the order in which a drill calls them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Keep the probe timeouts of a host that stayed up out of a drill's times and timeline."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.drills.engine.context import FaultEnding

@@ -4,8 +4,6 @@ A machine that ends up in an emergency shell, at a boot loader prompt or in a pa
 again. Its console shows that within a minute, which saves waiting for every budget to expire.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.clock import DrillAborted

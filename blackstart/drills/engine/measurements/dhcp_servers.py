@@ -1,7 +1,5 @@
 """Compare the DHCP servers' offers after a drill, and keep the fault open while one is down."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from blackstart.drills.engine.context import FaultEnding

@@ -1,7 +1,5 @@
 """Watch the affected clusters during a fault: from the survivors, and as their clients do."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field

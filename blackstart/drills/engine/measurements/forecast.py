@@ -3,8 +3,6 @@
 Neither step affects the verdict, even if it fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Observe the DHCP clients while a fault keeps their server stopped."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.measurements.base import Measurement

@@ -1,7 +1,5 @@
 """Sample a host's available memory and memory pressure while a drill fills it."""
 
-from __future__ import annotations
-
 import re
 from contextlib import ExitStack
 from dataclasses import dataclass, field

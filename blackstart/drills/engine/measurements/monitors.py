@@ -1,7 +1,5 @@
 """Use the owner's monitors as a drill's evidence, and test whether they raise an alert."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 The reads of the hosts send the same requests, and decide the verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ A shutdown is slow if a guest was stopped by force, or if it took a fifth of the
 ``boot_budget``. A boot is slow if it took half of that budget.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 

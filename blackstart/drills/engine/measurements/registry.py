@@ -1,7 +1,5 @@
 """The measurements of every drill. To add one, subclass ``Measurement`` and list it here."""
 
-from __future__ import annotations
-
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.measurements.automounts import AutomountProbeSuspender
 from blackstart.drills.engine.measurements.base import Measurement

@@ -4,8 +4,6 @@ dnsmasq broadcasts the DHCPNAK for a lost reservation. systemd-networkd does not
 while it renews, and keeps the address for now, so the client itself shows no loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, field

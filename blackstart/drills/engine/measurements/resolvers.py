@@ -5,8 +5,6 @@ A resolver that does not answer this computer before the fault is left to the ho
 A resolver behind a jump host is not timed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

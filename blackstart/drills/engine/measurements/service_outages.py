@@ -1,7 +1,5 @@
 """Journal the outage of each compared service, from the hosts' reads and from probes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from blackstart.drills.engine.measurements.base import Measurement, Recovery

@@ -1,7 +1,5 @@
 """Require evidence about the clients of a NAS drill that have no declared mount."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.drills.engine.measurements.base import Measurement

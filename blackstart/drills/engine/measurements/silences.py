@@ -4,8 +4,6 @@ A silence that nothing ends expires after the fault's planned duration, plus the
 plus five minutes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 

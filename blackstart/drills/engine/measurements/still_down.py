@@ -1,7 +1,5 @@
 """Record what is still down when a drill ends, each with the command that brings it back."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass

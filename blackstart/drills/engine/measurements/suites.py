@@ -1,7 +1,5 @@
 """Run testinfra suites as a drill's steady state and as its test of recovery."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.drills.engine.measurements.base import Measurement, Recovery

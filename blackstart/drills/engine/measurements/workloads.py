@@ -4,8 +4,6 @@ Canaries start before the hosts' baselines, which ignore them, and so write for 
 scenario's workloads start afterwards, because their effects would count as normal activity.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field

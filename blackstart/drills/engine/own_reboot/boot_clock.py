@@ -5,8 +5,6 @@ firmware and the boot loader, is known only from the time of day. That is truste
 clock or a time server confirms it on both sides. Otherwise, all times count from the boot.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Collection
 from contextlib import suppress

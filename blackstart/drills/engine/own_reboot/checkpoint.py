@@ -1,7 +1,5 @@
 """What the second half needs besides the drill's own files, until the drill is published."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.drills.engine.host_states import SavedHost

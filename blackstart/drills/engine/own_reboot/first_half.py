@@ -1,7 +1,5 @@
 """The first half: save the baseline, arrange for the second half, and reboot this machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

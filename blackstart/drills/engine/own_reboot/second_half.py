@@ -3,8 +3,6 @@
 It runs no scenario, no guard and none of the owner's fixtures. Its only fault cannot be injected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Close a reboot drill whose second half has left no result."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

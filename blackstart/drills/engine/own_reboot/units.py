@@ -8,8 +8,6 @@ The other exists only until the reboot. It stops after all ordinary services, an
 time to the first unit's file. Without that line, the shutdown was not an orderly one.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 import shlex

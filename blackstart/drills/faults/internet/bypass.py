@@ -3,8 +3,6 @@
 A process that has ended is not seen, unless its unit has a ``NetworkNamespacePath=``.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Collection, Sequence

@@ -4,8 +4,6 @@ A cut at the hypervisor needs a Linux bridge. With Open vSwitch, macvtap or a pa
 the rules see no packet, and the drill is unproven.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

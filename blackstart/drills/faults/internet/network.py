@@ -1,7 +1,5 @@
 """Read a host's networks, tunnels and containers, and decide what needs the internet."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

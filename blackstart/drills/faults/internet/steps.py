@@ -7,8 +7,6 @@ The rules apply only while the set ``active`` has elements. Those expire unless 
 them, so that a ruleset that was saved during the cut cannot keep a host offline after a reboot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 from typing import Annotated, ClassVar, Literal

@@ -3,8 +3,6 @@
 A drill that stops a service fails if that service starts only at the undo's second attempt.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

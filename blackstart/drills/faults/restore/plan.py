@@ -4,8 +4,6 @@ When a stop ends, the drill also starts each dependent service that a socket wou
 request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 

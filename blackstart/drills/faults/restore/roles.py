@@ -1,7 +1,5 @@
 """Keep an undo from starting a former primary beside a standby that was promoted meanwhile."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.drivers.base import SiteDrivers

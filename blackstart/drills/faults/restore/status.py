@@ -1,7 +1,5 @@
 """Read how far the services of an undo are restored, and why one is not."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple

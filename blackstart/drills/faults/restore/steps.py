@@ -1,7 +1,5 @@
 """The undo step that starts one service, with the conditions under which it may do so."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from typing import Annotated, Literal

@@ -7,8 +7,6 @@ ones were stopped by hand. So the drill suspends all three policies. For a stopp
 ``docker update`` only rewrites its stored settings (moby, ``daemon/update.go``).
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The guard that refuses a drill while the owner's monitoring reports a critical problem."""
 
-from __future__ import annotations
-
 import shlex
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """The ``SafetyGuard`` protocol, its input and result types, and helpers that guards share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Protocol

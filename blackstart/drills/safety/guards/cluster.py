@@ -1,7 +1,5 @@
 """Guards on how the rest of a Proxmox VE cluster would react: quorum, failover and fencing."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,

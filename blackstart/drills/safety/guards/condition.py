@@ -1,7 +1,5 @@
 """Guards on the site's current state: health, guest locks, leftovers and ``never_down`` groups."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

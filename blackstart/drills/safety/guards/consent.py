@@ -1,7 +1,5 @@
 """Guards on permission: arming, consent, halts, open faults and the maintenance window."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import UTC, date, datetime

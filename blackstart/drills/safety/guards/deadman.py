@@ -1,7 +1,5 @@
 """The ``dead-man`` guard: the host can store the timer that undoes the fault."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,

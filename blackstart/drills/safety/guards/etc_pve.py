@@ -1,7 +1,5 @@
 """The guard that requires a copy of ``/etc/pve`` before a Proxmox VE node goes down."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety import etc_pve
 from blackstart.drills.safety.guards.base import (
     GuardResult,

@@ -1,7 +1,5 @@
 """The guard that checks that the affected guests are the ones that the inventory describes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from threading import Lock
 

@@ -1,7 +1,5 @@
 """The parts of the guards ``own-path``, ``redundancy`` and ``open-writes`` for a lost internet."""
 
-from __future__ import annotations
-
 from blackstart.drills.faults.internet.network import find_internet_path
 from blackstart.drills.safety.guards.base import (
     GuardResult,

@@ -1,7 +1,5 @@
 """The part of ``own-path`` that keeps an outage of DHCP from preventing its own undo."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.drills.safety.guards.base import SafetyGuardContext

@@ -1,7 +1,5 @@
 """The ``maas-config`` guard: MAAS's DHCP and DNS servers could start again after the fault."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,

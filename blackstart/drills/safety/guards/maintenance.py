@@ -1,7 +1,5 @@
 """Guards on timing: no maintenance is running, storage is sound, and the UPS is on mains power."""
 
-from __future__ import annotations
-
 from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.power import declared_readings, power_problems
 from blackstart.drills.preconditions.running_work import work_problems

@@ -1,7 +1,5 @@
 """The ``no-login`` guard: a machine that cannot be read goes down only if that can be judged."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.drills.safety.guards.base import (

@@ -1,7 +1,5 @@
 """The guard that keeps an outage of a file server from corrupting data."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from dataclasses import replace

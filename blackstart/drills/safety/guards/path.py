@@ -1,7 +1,5 @@
 """Guards that blackstart can reach the target during a fault: by network and by power control."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """The guard that lets a drill run without a person only after it has passed with one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The guard against taking a member from a cluster that has none to spare."""
 
-from __future__ import annotations
-
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,

@@ -3,8 +3,6 @@
 A simulation cannot read a host's services, so it checks only the names in its plan.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import date
 

@@ -1,7 +1,5 @@
 """The conditions that the guards ``witness`` and ``practised`` apply to power switches."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

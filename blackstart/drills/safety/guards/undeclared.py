@@ -1,7 +1,5 @@
 """Extend the guards to the guests and mounts that the inventory omits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

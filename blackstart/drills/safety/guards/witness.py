@@ -1,7 +1,5 @@
 """The guard that requires a timer or a person to switch powered-off machines on again."""
 
-from __future__ import annotations
-
 from blackstart.drills.faults.outlets import uses_switches
 from blackstart.drills.safety.guards.base import (
     GuardResult,

@@ -3,8 +3,6 @@
 Every command starts with this, so it imports little unless a drill is open.
 """
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import suppress
 

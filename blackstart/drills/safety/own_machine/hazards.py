@@ -1,7 +1,5 @@
 """Decide by a fault's plan whether it would end or starve blackstart, or remove what it needs."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find where this process runs: on which machine of the inventory, and in which services."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections import defaultdict

@@ -4,8 +4,6 @@ Secrets and logins are tested by a process that has what the second half will ha
 ssh agent, and none of the shell's variables.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """The kinds of clusters. To add one, write a module here that defines ``KIND``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from importlib import import_module

@@ -4,8 +4,6 @@ A NIC's name can change at a boot, and so can its MAC address. A bond's links ar
 so they are numbered instead, with the healthy ones first.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from shlex import quote

@@ -5,8 +5,6 @@ Any other daemon, as of MicroCeph or Rook, is a gap.
 The maps and the placement groups come from ``ceph report``, the managers from ``ceph status``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -3,8 +3,6 @@
 Any one member is enough. Their health comes from the facts that the checks and guards have anyway.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.outages.subjects import host_of_subject

@@ -9,8 +9,6 @@ Certificates are verified if ``trusted-ca-file`` or ``peer-trusted-ca-file`` can
 certificate is reported as a gap.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

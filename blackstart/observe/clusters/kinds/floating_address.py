@@ -7,8 +7,6 @@ Passwords are not compared, so a changed one shows only as a split brain. A weig
 or process that was already down when keepalived started can be missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section

@@ -7,8 +7,6 @@ never compared by name, because a rebuild may replace them.
 An erasure-coded volume has no replicas, so it never blocks a reboot.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

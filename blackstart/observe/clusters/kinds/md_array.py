@@ -6,8 +6,6 @@ level and size, and a disk by its slot.
 A resync is awaited. If it outlasts the budget, the result is unproven.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping

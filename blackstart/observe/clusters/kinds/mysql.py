@@ -3,8 +3,6 @@
 Formats: SHOW REPLICA STATUS, SHOW REPLICAS, and Galera's status variables. MySQL needs 8.0.22.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ is no ``id``: unrelated clones of one template share it. Formats: the manual's c
 Cumulative Statistics System".
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ The nodes are read without the vendor's Perl programs, each of which needs secon
 Formats: corosync.conf(5), corosync-quorumtool(8), corosync-cfgtool(8), ha-manager(1), pvesr(1).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -5,8 +5,6 @@ Formats: the commands INFO, SENTINEL MASTER and SENTINEL SENTINELS.
 The reads of a host's servers share one timeout, so a few that hang can leave the rest unproven.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping

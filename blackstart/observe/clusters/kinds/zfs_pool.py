@@ -7,8 +7,6 @@ Cache disks and spares are not compared. The resilver of an ``ONLINE`` pool is s
 begun to copy data.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

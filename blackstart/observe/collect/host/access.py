@@ -6,8 +6,6 @@ Files of ``HostFactTopic.files``, paths of ``only_if_path_exists``, and paths th
 with ``hidden`` or ``closed`` need no entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

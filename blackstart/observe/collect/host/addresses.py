@@ -1,7 +1,5 @@
 """Find addresses and routes that were added at run time and that no network configuration has."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import HIDDEN, ScriptSection, ShellScriptFile, shell_section
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.host.manual_changes import PLACES

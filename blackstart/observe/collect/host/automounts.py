@@ -1,7 +1,5 @@
 """List systemd's automounts without triggering them, and trigger those that a snapshot needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from blackstart.drivers.base import CommandRunner

@@ -1,7 +1,5 @@
 """Read every host's facts about its next boot, with one script per host, in parallel."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial

@@ -4,8 +4,6 @@ Formats: crontab(5), systemd.service(5), interfaces(5). Commands in scripts that
 are included.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping

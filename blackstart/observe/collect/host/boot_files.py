@@ -4,8 +4,6 @@ Formats: the kernel's ``driver-api/early-userspace/buffer-format`` and ``arch/x8
 GRUB manual ("GRUB image files").
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Only servers that need the address when they start are covered: BIND picks up ne
 and dnsmasq needs them only with ``bind-interfaces``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

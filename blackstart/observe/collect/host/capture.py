@@ -5,8 +5,6 @@ network, so that checks give the same results for the file as for the host. The 
 ``tests/looks`` read such files unchanged.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Read a host's hypervisors, neighbours, network mounts and containers, in one round trip."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Formats: systemd.unit(5), "Conditions and Asserts"; openvpn(8), ``auth-user-pass
 ssl_certificate_key of nginx, SSLCertificateKeyFile of Apache.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ their tests can only look up names. The guard before a MAAS drill always allows 
 whatever ``compare:`` says.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

@@ -7,8 +7,6 @@ A container's entrypoint is not run, so a file that it generates is tested as it
 ``pg_hba.conf``, and the certificates of Redis and Mosquitto, are checked only outside containers.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Read the modprobe.d(5) rules that changed since boot, and the drivers that devices use."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

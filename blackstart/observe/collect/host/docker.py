@@ -5,8 +5,6 @@ stopped engine is left alone. The host's own engine is queried even if the login
 another (``docker context use``).
 """
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

@@ -3,8 +3,6 @@
 Formats: exports(5), zfsprops(7), qm.conf(5), libvirt's domain XML, Incus' disk device, ext4(5).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

@@ -6,8 +6,6 @@ A file with more than 3,000 lines makes the checks that need it unproven. A serv
 may have a million lines if the host has awk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain
 

@@ -4,8 +4,6 @@ The comparison is by effect: both rule sets are evaluated for the connections th
 now.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

@@ -6,8 +6,6 @@ empty network namespace. Scripts are never executed, so a relevant one makes a r
 The replay assumes that the physical NICs already exist when the rules load.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -7,8 +7,6 @@ A boot script that loads firewall rules or WireGuard peers from a file is assume
 them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Formats: interfaces(5), bridge-utils-interfaces(5). Both spellings of an option 
 (``bridge_ports`` of ifupdown, ``bridge-ports`` of ifupdown2).
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping

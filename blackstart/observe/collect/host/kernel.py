@@ -5,8 +5,6 @@ boot loader interface (``LoaderInfo`` has the loader's name in UTF-16, after fou
 attributes).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any, get_args

@@ -1,7 +1,5 @@
 """Read the kind of machine, how its previous boot ended, and its OOM kills since boot."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from typing import Any, get_args

@@ -4,8 +4,6 @@ Formats: hostname(5), iscsiadm(8), /run/systemd/sessions (systemd-logind(8); a `
 is one whose login has ended but whose processes remain).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Read the kernel modules in use, and which installed kernels have them (modules.dep(5))."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Let the kernel validate the options in fstab, without mounting anything."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hosts.fstab import STRICT_TYPES
 from blackstart.model.hosts.storage import RejectedMountOption

@@ -1,7 +1,5 @@
 """Read a host's current mounts, and what it mounts and unlocks at boot (fstab(5), crypttab(5))."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Read a host's name and its DNS resolvers (hosts(5), resolv.conf(5))."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

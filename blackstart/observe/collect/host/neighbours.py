@@ -1,7 +1,5 @@
 """Read a host's addresses, neighbours, gateways and resolvers, for the site's address map."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Read the current interfaces, VLANs and listening ports (ip(8), bridge(8), systemd.link(5))."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 import re

@@ -1,7 +1,5 @@
 """Find the interfaces that systemd-networkd or NetworkManager configures at boot."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Mapping

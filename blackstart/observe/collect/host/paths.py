@@ -1,7 +1,5 @@
 """Read whether paths exist on a host, and the minimum size of the ZFS cache; no API has these."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 

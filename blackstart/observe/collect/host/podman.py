@@ -5,8 +5,6 @@ generate systemd``), or ``podman-restart.service``, which ignores ``unless-stopp
 5.8. A user's units start at boot only if the user lingers (loginctl(1), enable-linger).
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Run a script in a mount namespace in which the host's file systems are read-only."""
 
-from __future__ import annotations
-
 import shlex
 
 from blackstart.drivers.sections import ShellScriptFile

@@ -1,7 +1,5 @@
 """Read how an initrd with Dropbear gets its IP address (``ip`` in initramfs-tools(7))."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Only settings that no program on the host applies by itself are examined. A sett
 persistent if any file that may be read at boot mentions it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

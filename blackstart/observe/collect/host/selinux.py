@@ -1,7 +1,5 @@
 """Read the SELinux types of the programs that locally added units start (selinux_config(5))."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

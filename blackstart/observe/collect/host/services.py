@@ -6,8 +6,6 @@ The reads of all services' programs share one timeout, so a few that hang can le
 unproven.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

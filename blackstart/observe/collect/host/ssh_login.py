@@ -4,8 +4,6 @@ This evaluates the output of ``sshd -T -C`` for the login's user and addresses, 
 describes.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

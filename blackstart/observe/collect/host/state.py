@@ -3,8 +3,6 @@
 One script reads it all. The most important commands that cannot hang come first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from uuid import UUID

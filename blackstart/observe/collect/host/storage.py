@@ -3,8 +3,6 @@
 Formats: md(4), mdadm.conf(5), lvm.conf(5), zfsprops(7), exports(5).
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping

@@ -5,8 +5,6 @@ subject; longer scripts go into the ``.sh`` file beside it. To add a subject, cr
 and list it in ``SUBJECTS`` of ``boot.py``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

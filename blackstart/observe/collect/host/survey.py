@@ -1,7 +1,5 @@
 """Read what a host is and which services it offers, for a first inventory. Read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import get_args
 

@@ -1,7 +1,5 @@
 """Retry script sections that timed out, and explain the timeouts that remain."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Shell text that evaluates the unit files of active services as they are on disk."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.pace import paced_seconds
 

@@ -1,7 +1,5 @@
 """Read what systemd starts, and whether its emergency shell accepts a login (systemctl(1))."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Input rules count only if a listening port opens without them. Other rules are compared by text.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read which Docker packages apt would upgrade, according to the host's current lists."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

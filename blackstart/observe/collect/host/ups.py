@@ -1,7 +1,5 @@
 """Read a host's UPS software (NUT, apcupsd), its Wake-on-LAN setup and its past shutdowns."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

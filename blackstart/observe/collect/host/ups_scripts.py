@@ -4,8 +4,6 @@ An outline (see ``ups.sh``) keeps shell keywords and known programs, and replace
 with ``?``. Whatever cannot be followed is ``unknown``.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Find the directories with files that a boot deletes, and when those files were written."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.model.hosts.unsaved import VolatileDirectory

@@ -6,8 +6,6 @@ An interface with ``SaveConfig`` counts as saved, although wg-quick saves it onl
 shutdown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Normalise the IP addresses that ss, smbstatus, nfsd and mount options print."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import IPv6Address, ip_address
 

@@ -1,7 +1,5 @@
 """Read the files that a host's processes and devices have open for writing on shares."""
 
-from __future__ import annotations
-
 import shlex
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

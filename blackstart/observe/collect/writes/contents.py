@@ -1,7 +1,5 @@
 """Identify guest disks, disk images and databases by their process, name or first bytes."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.linux.databases import has_database_signature, is_database, is_database_file

@@ -1,7 +1,5 @@
 """Read a host's open files on shares, and those of its clients, in one round trip."""
 
-from __future__ import annotations
-
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import builtin_section, run
 from blackstart.errors import Rejected

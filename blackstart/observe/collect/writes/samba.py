@@ -1,7 +1,5 @@
 """Parse the files that are open for writing from the output of smbstatus(1)."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ NFSv4 and Samba list open files. NFSv3 and ksmbd do not, and a client that copie
 none open for long, so the traffic of each connection is sampled too.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Find a service that was writing steadily, reported the fault, and has been idle ever since."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.observe.hoststate.behaviour.exposure import fault_of, names_interruption

@@ -1,7 +1,5 @@
 """Follow the observed dependencies from a loss to the service and the log line that explain it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Find the lasting connections and the listeners that a service no longer has."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

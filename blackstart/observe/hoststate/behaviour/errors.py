@@ -1,7 +1,5 @@
 """Find the kinds of errors that a service logs now, and did not log before."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 

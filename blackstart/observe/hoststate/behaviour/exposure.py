@@ -1,7 +1,5 @@
 """Decide whether a service used what a drill's fault took away."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

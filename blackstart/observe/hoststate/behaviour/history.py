@@ -1,7 +1,5 @@
 """Add to a read what the previous read of the same host has shown."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.observe.hoststate.behaviour.model import (

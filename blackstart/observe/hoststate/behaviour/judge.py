@@ -1,7 +1,5 @@
 """Weigh the signs of each service: a loss needs a strong sign, or independent signs that agree."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations

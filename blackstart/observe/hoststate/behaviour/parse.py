@@ -1,7 +1,5 @@
 """Build the records of behaviour from the agent's report."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

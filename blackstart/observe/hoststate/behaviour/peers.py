@@ -1,7 +1,5 @@
 """Name the other end of a connection that leaves its host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.model import HostState

@@ -4,8 +4,6 @@ From outside, a pool that reconnects at its next query looks like a client that 
 is only a warning, unless the connection's own history or a logged error shows a loss.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.linux.databases import is_database

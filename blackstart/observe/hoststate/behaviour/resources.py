@@ -1,7 +1,5 @@
 """Find the processes, accounts, files and devices that a service no longer has."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Find the local processes that a service used, and that are gone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A sign that a service has lost something, and the two reads in which signs are sought."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from dataclasses import dataclass
 from enum import IntEnum

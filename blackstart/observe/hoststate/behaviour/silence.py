@@ -5,8 +5,6 @@ warning if the service has fewer clients than before, if the earlier state is ov
 in twins and rehearsals.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations

@@ -3,8 +3,6 @@
 An earlier state still has the address of a guest that is down now.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.model.hypervisors.guest_ids import find_declared_guest

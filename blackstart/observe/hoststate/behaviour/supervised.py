@@ -1,7 +1,5 @@
 """Tell apart the daemons that one supervisor runs, such as those of the MAAS snap."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.agent.supervisors import is_supervisor
 from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour

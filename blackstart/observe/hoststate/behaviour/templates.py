@@ -4,8 +4,6 @@ A template depends on its line alone, so its digest stays valid in a stored stat
 such as Drain revise their templates with each line, and would need the earlier lines.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Recognise an outage of the internet, which is not a failure of the site."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.agent.client_network import NOT_SENT
 from blackstart.observe.hoststate.agent.clients import INTERNET
 from blackstart.observe.hoststate.clients.model import PART, HostConnectivityState

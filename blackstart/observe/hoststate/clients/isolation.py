@@ -7,8 +7,6 @@ A lookup that fails with unchanged settings, as through a recursive or validatin
 compared. Neither are the routes over an interface that the copy lacks, such as Wi-Fi or a VPN.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.observe.hoststate.agent.client_plan import HOST

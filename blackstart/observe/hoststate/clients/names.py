@@ -9,8 +9,6 @@ A resolver that answers nothing while the internet is down, not even for ``local
 lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """One client in two states, and the evidence that its names and paths share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ The path to the internet is looked up for one placeholder address, so the paths 
 addresses are not compared. IPv6 default routes are compared, but not tested.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from glob import escape
 from ipaddress import ip_address, ip_network

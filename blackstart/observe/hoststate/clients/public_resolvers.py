@@ -1,7 +1,5 @@
 """Judge a container that has changed from the site's name servers to others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.linux.networks import is_loopback

@@ -1,7 +1,5 @@
 """Say where a client's lost resolver, name or network belongs. None of this advice is a command."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Decide whether NetworkManager can restore a lost address, route or MTU, and advise otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_interface, ip_network
 from shlex import quote

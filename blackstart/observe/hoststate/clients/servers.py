@@ -3,8 +3,6 @@
 The interfaces that a server binds inside a container are not compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from ipaddress import ip_interface
 

@@ -1,7 +1,5 @@
 """Summarise what the clients of a host know about the site."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.linux.networks import TUNNEL, is_in_site, is_loopback

@@ -1,7 +1,5 @@
 """Find the clients in one state that have name servers, and resolve no name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

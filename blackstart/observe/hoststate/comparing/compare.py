@@ -4,8 +4,6 @@ A *loss* is something that worked before and does not now. A *warning* is a diff
 intended. Much changes with every boot and is neither, such as random ports and sessions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """List what was not compared, with one line for each unit or container."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

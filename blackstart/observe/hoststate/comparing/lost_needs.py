@@ -4,8 +4,6 @@ All volumes of a container are known. A unit, job or guest may name a path in an
 lost mount of its host counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from blackstart.model.repairs.starts import withhold_start

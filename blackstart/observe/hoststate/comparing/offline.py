@@ -4,8 +4,6 @@ Local names must resolve, and local services must answer. Public names, public p
 work, such as tunnels and update jobs, are expected losses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from blackstart.linux.dns_zones import is_stock_name

@@ -1,7 +1,5 @@
 """Match the losses of a host against the paths of the inventory's ``tolerate:`` entries."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import date
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Turn a comparison into findings: one for each cause, with its reason, unless it is tolerated."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -7,8 +7,6 @@ Inside a guest without an ssh login, port conflicts, late providers and missing 
 diagnosed.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator

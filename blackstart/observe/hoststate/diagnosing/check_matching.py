@@ -1,7 +1,5 @@
 """Decide whether a check that had failed before a boot is about a loss of that boot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Name what a loss leaves down, and choose the command that brings it back."""
 
-from __future__ import annotations
-
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.observe.hoststate.changes import ANY_CONTAINER, SERVICE_PARTS, StateRegression
 from blackstart.observe.hoststate.changes_builder import display_name

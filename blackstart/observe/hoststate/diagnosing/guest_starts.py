@@ -1,7 +1,5 @@
 """Join a guest that has not started with the checks that had failed for it before the boot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Explain a host that is up, but refuses a login that worked before its boot."""
 
-from __future__ import annotations
-
 from blackstart.model.results.cause import LOCKED_OUT, FindingRootCause
 from blackstart.model.results.fixes import Fix, join_fixes
 from blackstart.observe.hoststate.model import FailedCheck, HostState

@@ -4,8 +4,6 @@ Many things are late in every boot, so the order alone explains nothing. A provi
 the service's symptom points to it, if it works now, and if the service has not tried again since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 

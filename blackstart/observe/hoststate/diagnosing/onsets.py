@@ -1,7 +1,5 @@
 """Say how far into an outage a loss began, from the times that the host recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 A loss with such a cause is awaited only while ``waiting.early_stop`` finds something that may act.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

@@ -5,8 +5,6 @@ example of that cause in ``predicted_causes.yaml``, beside this module's tests. 
 miss is the cause's limit. A loss is joined only with the checks that are listed for its part.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

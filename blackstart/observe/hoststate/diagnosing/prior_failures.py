@@ -13,8 +13,6 @@ The listed storage failures are an unreadable share, a file system that refused 
 mount unit.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

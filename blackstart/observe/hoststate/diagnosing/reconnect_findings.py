@@ -1,7 +1,5 @@
 """Report the services that have not reconnected to a database or broker, for ``verify``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from blackstart.model.results.finding import RECONNECTS, Finding, FindingImpact, Severity

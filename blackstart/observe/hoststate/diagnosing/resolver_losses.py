@@ -1,7 +1,5 @@
 """Join what the clients of a resolver have lost with the loss of that resolver's machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.model.site.census import to_label

@@ -1,7 +1,5 @@
 """Find the PID and lock files from before a boot that keep a service from starting."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Assign the items of a host's state to the owner's questions, by the category of their subject."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from blackstart.model.results.questions import RESOLVER, UnrecoveredItem, VerdictCategory

@@ -7,8 +7,6 @@ A reply at any address of the machine's NICs counts as a sign, so this test does
 address has changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum
 

@@ -1,7 +1,5 @@
 """The console messages at which a boot stops."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The commands that fixes suggest for a guest. Each runs on its hypervisor."""
 
-from __future__ import annotations
-
 import shlex
 
 from blackstart.model.hypervisors.libvirt_guests import connection_for

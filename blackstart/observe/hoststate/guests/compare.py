@@ -1,7 +1,5 @@
 """Compare the guests in two states of a hypervisor. This is a pure function of the states."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder

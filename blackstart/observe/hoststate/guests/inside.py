@@ -1,7 +1,5 @@
 """Compare the inside of a guest like a host, and add the result to that of its hypervisor."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from blackstart.model.network.address_map import ServerRole

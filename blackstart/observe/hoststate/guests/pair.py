@@ -1,7 +1,5 @@
 """One guest in two states, and the problems that are recorded about it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decode the PNG screenshots of libvirt and Incus."""
 
-from __future__ import annotations
-
 import struct
 import zlib
 

@@ -1,7 +1,5 @@
 """Leave out the host's units, ports and mounts that exist only for one of its guests."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.observe.hoststate.changes import StateRegression

@@ -1,7 +1,5 @@
 """Decide which of a hypervisor's guests are entered, given what the inventory declares."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -4,8 +4,6 @@ Consoles draw bitmap fonts on a grid, so a character is recognised by the checks
 ``glyphs.txt`` has the checksums of common console fonts; ``make_glyphs.py`` in the tests writes it.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """Read the screens of the virtual machines whose boot seems to have failed."""
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib

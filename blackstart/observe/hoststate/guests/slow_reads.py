@@ -1,7 +1,5 @@
 """Name a guest whose read is slow, as that of an emulated machine can be for minutes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from threading import Timer

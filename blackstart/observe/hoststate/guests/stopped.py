@@ -4,8 +4,6 @@ If a moved guest's new node does not respond, the guest is unproven. If that nod
 ``verify --after`` is unproven, and a drill lists the guest as not compared.
 """
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.results.fixes import chain

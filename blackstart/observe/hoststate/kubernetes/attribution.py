@@ -6,8 +6,6 @@ has lost follows from that.
 The files, connections and logs of DaemonSets and static pods in system namespaces are not compared.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import PurePosixPath

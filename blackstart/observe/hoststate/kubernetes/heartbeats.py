@@ -4,8 +4,6 @@ A Node stays Ready for most of a minute without its kubelet. Its pods stay ready
 kubelet has inspected them.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from blackstart.drivers.time import Deadline, SystemClock, poll_until

@@ -1,7 +1,5 @@
 """Combine the views that a site's hosts have of their clusters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 

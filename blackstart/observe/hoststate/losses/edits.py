@@ -1,7 +1,5 @@
 """Choose the files in /etc that were edited before a boot, and may explain one of its losses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Group the losses of a comparison by cause, so that one failure is reported once."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

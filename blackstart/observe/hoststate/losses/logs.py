@@ -1,7 +1,5 @@
 """Find the reason for a loss in the host's logs, and in the files edited before the boot."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ Nothing is stored on the host. A host that is slow to compile the source returns
 gets that in later reads. It is never loaded here, and never sent to another host.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

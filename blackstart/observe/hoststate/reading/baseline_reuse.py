@@ -4,8 +4,6 @@ A baseline takes two reads, to learn what varies by itself. A difference that a 
 must never be mistaken for that, because the next comparison would ignore the item.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from blackstart.observe.hoststate.behaviour.history import ASPECTS

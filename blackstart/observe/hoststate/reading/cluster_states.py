@@ -1,7 +1,5 @@
 """Add to each host's state its clusters, as all their members see them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

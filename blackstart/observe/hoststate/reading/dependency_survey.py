@@ -1,7 +1,5 @@
 """Read the dependencies of a site's services, for commands that read no host states otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 

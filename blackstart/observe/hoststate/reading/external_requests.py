@@ -1,7 +1,5 @@
 """Repeat the host's requests from this computer, as its clients would send them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass

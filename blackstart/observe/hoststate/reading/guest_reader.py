@@ -1,7 +1,5 @@
 """Read the guests of a hypervisor over its ssh connection, several at a time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

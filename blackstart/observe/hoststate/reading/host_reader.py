@@ -1,7 +1,5 @@
 """Read the state of a host: one read-only shell script, and then the agent."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

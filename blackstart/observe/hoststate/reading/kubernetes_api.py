@@ -4,8 +4,6 @@ The probe's own code lists the objects. The result is the state of a host named 
 which is compared like any other.
 """
 
-from __future__ import annotations
-
 import hashlib
 import time
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Run the probe on a node, and turn its report into work for the agent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_interface
 from typing import Any

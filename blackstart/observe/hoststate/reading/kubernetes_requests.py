@@ -4,8 +4,6 @@ After three refusals, such as 401 or 403, no new request is sent, so that this c
 banned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network

@@ -1,7 +1,5 @@
 """Set up the readers for the hosts of an inventory: over ssh, or through a guest's hypervisor."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Find the services that use another machine of the site."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass

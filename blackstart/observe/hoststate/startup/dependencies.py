@@ -1,7 +1,5 @@
 """Find what each service of a host uses: other services, mounts and addresses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Read which units systemd starts only after which others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

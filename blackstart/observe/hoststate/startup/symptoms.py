@@ -1,7 +1,5 @@
 """Decide from an error message which providers a service may have been missing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import suppress

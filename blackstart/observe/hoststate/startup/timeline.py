@@ -1,7 +1,5 @@
 """Read from the journal when each unit and container started, was ready and ended in this boot."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping

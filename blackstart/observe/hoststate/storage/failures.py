@@ -1,7 +1,5 @@
 """Report the file systems that the kernel has stopped, and the NFS locks that were lost."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from blackstart.model.hosts.units import mount_unit

@@ -5,8 +5,6 @@ error has stopped all writes, and only 6.15 added the option ``emergency_ro``. T
 have wrapped, and a container cannot read it.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Describe a lost mount: who uses it, what was written in its place, and how to restore it."""
 
-from __future__ import annotations
-
 from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fixes import Fix

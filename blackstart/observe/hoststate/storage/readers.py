@@ -4,8 +4,6 @@ A library scanner may take an unreadable folder for an empty one, and delete wha
 files. The files return at its next scan, but playlists and ratings do not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from blackstart.linux.mounts import PROTOCOL_OF_TYPE

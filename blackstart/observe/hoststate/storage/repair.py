@@ -1,7 +1,5 @@
 """Explain how to mount a broken file system again."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Sequence
 

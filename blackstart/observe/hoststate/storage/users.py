@@ -1,7 +1,5 @@
 """Find the services and containers that use a mount."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from blackstart.model.hosts.units import mount_unit

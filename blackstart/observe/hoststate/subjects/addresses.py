@@ -1,7 +1,5 @@
 """The addresses, routes and policy routing rules."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

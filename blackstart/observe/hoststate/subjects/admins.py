@@ -1,7 +1,5 @@
 """The users whose group lets them become root."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder

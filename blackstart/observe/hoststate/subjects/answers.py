@@ -4,8 +4,6 @@ A new error message in a web page is a loss if the page is under 1 KiB or has sh
 half its size. In a longer page it is only a warning.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterator, Mapping

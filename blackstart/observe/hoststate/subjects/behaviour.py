@@ -1,7 +1,5 @@
 """The behaviour of services, which ``observe.hoststate.behaviour`` judges."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.behaviour.blame import blame, databases_behind
 from blackstart.observe.hoststate.behaviour.judge import PART, judge_services
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour

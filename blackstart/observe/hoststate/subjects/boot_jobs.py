@@ -1,7 +1,5 @@
 """Relate servers to the @reboot jobs that start them."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Look up the category and traits of the parts of a host's state."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from blackstart.observe.hoststate.model import HostState

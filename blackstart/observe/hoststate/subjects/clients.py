@@ -3,8 +3,6 @@
 The host's name servers are also listed by the shell script, which needs no Python.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -3,8 +3,6 @@
 Every member's state has the same cluster, so each problem is reported by only one host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 

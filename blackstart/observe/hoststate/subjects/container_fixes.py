@@ -1,7 +1,5 @@
 """The commands that start a stopped container, and make it start at boot."""
 
-from __future__ import annotations
-
 from blackstart.model.repairs.containers import (
     STARTS_STOPPED_CONTAINERS,
     control_containers,

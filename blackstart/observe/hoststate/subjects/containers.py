@@ -1,7 +1,5 @@
 """The containers of Docker and Podman, with their images."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The owner's own subjects: a script that prints one item on each line, as ``KEY VALUE``."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 

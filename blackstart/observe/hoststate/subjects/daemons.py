@@ -1,7 +1,5 @@
 """What only a running daemon knows, and the programs that no unit starts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder

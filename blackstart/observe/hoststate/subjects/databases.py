@@ -1,7 +1,5 @@
 """The databases of PostgreSQL, MySQL, MariaDB and Redis, with their approximate sizes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.results.fixes import Fix

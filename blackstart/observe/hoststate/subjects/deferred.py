@@ -3,8 +3,6 @@
 Deleting a cron job is not a loss.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """The directories, volumes and SQLite files that each service and container sees."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The names in dynamic DNS zones, which an update may have removed on purpose."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.model.results.fixes import Fix

@@ -1,7 +1,5 @@
 """The digests of the files in /etc, which are read only around an upgrade."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

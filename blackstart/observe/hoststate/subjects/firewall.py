@@ -4,8 +4,6 @@ If the firewall now drops forwarded packets, but exempts every network with NAT,
 warning. A routed VPN without NAT would still be blocked.
 """
 
-from __future__ import annotations
-
 import glob
 import re
 from dataclasses import replace

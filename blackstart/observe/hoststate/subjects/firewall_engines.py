@@ -1,7 +1,5 @@
 """Recognise the firewall rules that a container engine keeps only for its running containers."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.observe.hoststate.model import FirewallState, HostState

@@ -3,8 +3,6 @@
 None gets a fix: a rule that was added for an hour looks the same as one that was meant to last.
 """
 
-from __future__ import annotations
-
 import re
 
 from blackstart.model.firewall.advice import save_chain_advice, with_interface_names

@@ -1,7 +1,5 @@
 """Parse the live packet filter, and separate the owner's rules from those that programs manage."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

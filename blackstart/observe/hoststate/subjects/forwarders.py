@@ -4,8 +4,6 @@ Only a server's first three general forwarders are compared, and only those that
 port 53 of another machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from blackstart.model.repairs.maas import set_upstream_dns

@@ -1,7 +1,5 @@
 """The guests of a hypervisor, as its processes show them."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section

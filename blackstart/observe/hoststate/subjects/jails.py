@@ -1,7 +1,5 @@
 """The jails of fail2ban. A jail without a ban leaves no trace in the firewall."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import only_if_installed, program_section
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.subject_base import (

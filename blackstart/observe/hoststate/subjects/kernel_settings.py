@@ -1,7 +1,5 @@
 """The sysctls and WireGuard peers, which are lost at a boot unless a file restores them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The kernel modules and the drivers of devices."""
 
-from __future__ import annotations
-
 import re
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section

@@ -3,8 +3,6 @@
 Swap space is not compared.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

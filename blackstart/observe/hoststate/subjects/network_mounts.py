@@ -1,7 +1,5 @@
 """Whether each network mount answers, and whether files were written beneath it."""
 
-from __future__ import annotations
-
 import posixpath
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Decide whether the unit or container behind an answer or a database has to run."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 

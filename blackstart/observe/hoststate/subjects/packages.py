@@ -1,7 +1,5 @@
 """The installed packages, which are read only around an upgrade, and the revisions of snaps."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, builtin_section, shell_section

@@ -1,7 +1,5 @@
 """The listening ports."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
 from typing import Any

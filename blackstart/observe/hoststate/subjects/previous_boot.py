@@ -4,8 +4,6 @@ If a crash or power loss interrupts the job of a systemd timer, blackstart warns
 restart the job. Finding such a job needs a persistent journal, and does not cover cron.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection

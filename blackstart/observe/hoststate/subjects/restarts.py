@@ -1,7 +1,5 @@
 """Recognise a restart loop of any speed from the counter that systemd or Docker keeps."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

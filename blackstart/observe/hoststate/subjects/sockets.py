@@ -1,7 +1,5 @@
 """Who may connect to the Unix sockets of services."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from glob import escape
 from typing import Any

@@ -1,7 +1,5 @@
 """The kernel and the release."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import ShellScriptFile, builtin_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
 from blackstart.model.values.versions import kernel_key

@@ -1,7 +1,5 @@
 """Judge a timer's job whose latest run has failed."""
 
-from __future__ import annotations
-
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import SystemdUnit
 from blackstart.observe.hoststate.subject_base import status_command

@@ -1,7 +1,5 @@
 """The units of the system and of lingering users."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence

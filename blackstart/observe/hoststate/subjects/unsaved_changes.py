@@ -1,7 +1,5 @@
 """Parse and describe what running services rely on, and a boot may not provide again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from shlex import quote
 from typing import Any

@@ -1,7 +1,5 @@
 """The workloads and nodes of a Kubernetes cluster. A pod may return on any node."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the declared services that cannot return, because their host has lost what they need."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 

@@ -3,8 +3,6 @@
 Waiting is the default. It ends early only on evidence that the host has nothing left to do.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

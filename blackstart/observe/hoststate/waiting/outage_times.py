@@ -10,8 +10,6 @@ stopped or killed it, and it has restarted at most once since. ``verify --after`
 time for a pod only if the pod has a readiness probe, or if a read saw it fail.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterator, Sequence

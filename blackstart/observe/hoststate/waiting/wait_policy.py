@@ -5,8 +5,6 @@ in their ``RecoveryWaitPolicy``. Nothing here reads a host or a clock; times are
 clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise, takewhile

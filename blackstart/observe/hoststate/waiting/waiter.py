@@ -1,7 +1,5 @@
 """Read one host again and again, for as long as the rule in ``wait_policy`` asks for it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from math import inf

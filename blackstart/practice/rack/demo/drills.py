@@ -1,7 +1,5 @@
 """The demo's drills, each with a defect that it must detect."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from dataclasses import dataclass

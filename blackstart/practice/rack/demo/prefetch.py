@@ -1,7 +1,5 @@
 """Prepare what the drills and the report need in the background, while the machines are built."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

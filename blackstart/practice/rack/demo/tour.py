@@ -1,7 +1,5 @@
 """Start the demo cluster, run ``blackstart drill`` on it, and say what to try next."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Sequence

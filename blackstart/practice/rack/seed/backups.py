@@ -4,8 +4,6 @@ The machines make later ones themselves, in the same format (``backup-guests`` a
 ``backup-etc-pve``). Under emulation, the first ones would take most of a minute on each machine.
 """
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import tarfile

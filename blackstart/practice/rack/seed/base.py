@@ -1,7 +1,5 @@
 """The common part of every machine: name, addresses, ssh, disks."""
 
-from __future__ import annotations
-
 import shutil
 import uuid
 from pathlib import Path

@@ -1,7 +1,5 @@
 """corosync's configuration: the nodes, and for a pair of them a quorum device on the NAS."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Generate the cluster's shared configuration (/etc/pve): storages, backup jobs and guests."""
 
-from __future__ import annotations
-
 import uuid
 from pathlib import Path
 

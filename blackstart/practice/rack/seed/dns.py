@@ -1,7 +1,5 @@
 """Configure BIND in guests, as the primary or a secondary server of the site's two zones."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The static file trees of the rack's roles, and how they are copied into a root."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterable

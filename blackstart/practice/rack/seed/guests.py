@@ -1,7 +1,5 @@
 """Create a rack guest's disk, with the files of its role layered over the base image."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Generate the files of a hypervisor: its cluster membership, its storages and its guests."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The role of a libvirt host: its domains and their disks, some of them on the NAS."""
 
-from __future__ import annotations
-
 import uuid
 from pathlib import Path
 

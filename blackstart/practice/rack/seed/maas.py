@@ -1,7 +1,5 @@
 """MAAS in a guest: the stand-in for its API and image sync, with a real ISC dhcpd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.practice.rack.seed import base, dns, files

@@ -1,7 +1,5 @@
 """The role of the NAS: its exports, and the cluster's quorum device."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

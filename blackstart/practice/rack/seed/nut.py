@@ -1,7 +1,5 @@
 """NUT on the machines: the NAS is the primary of the UPS, the hypervisors are secondaries."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

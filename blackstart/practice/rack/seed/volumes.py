@@ -1,7 +1,5 @@
 """Makes volumes of guests on the host: disks with content, firmware and cloud-init drives."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the demo host in QEMU, reachable only through one forwarded port on loopback."""
 
-from __future__ import annotations
-
 import select
 import socket
 import subprocess

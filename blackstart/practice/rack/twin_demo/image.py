@@ -1,7 +1,5 @@
 """Build the demo host's disk: Debian with GRUB, sshd and one service. It is built once."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import struct

@@ -1,7 +1,5 @@
 """Break the demo host in a way that only a boot shows, and let ``verify --twin`` find it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

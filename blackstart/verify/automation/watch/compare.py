@@ -1,7 +1,5 @@
 """Compare the findings of this run with those that the watch has already reported."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date

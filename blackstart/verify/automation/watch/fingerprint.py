@@ -3,8 +3,6 @@
 Only names, versions and short hashes are stored, never the content of a file.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Notice between two runs of the watch that a host has rebooted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field

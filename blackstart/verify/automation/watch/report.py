@@ -1,7 +1,5 @@
 """Compose the notification about what changed since the watch's previous run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

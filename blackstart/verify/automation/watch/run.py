@@ -1,7 +1,5 @@
 """Perform one run of the watch: verify the site, compare, notify and publish."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Warn once, ahead of the run, of each scheduled drill that would not run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path

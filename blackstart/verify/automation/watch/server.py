@@ -3,8 +3,6 @@
 Each request is rendered anew, so a missed run shows even if the watch has stopped running.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Collection, Iterator

@@ -1,7 +1,5 @@
 """Store what the watch needs between runs, in ``reports/watch/SITE.json``."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Create the systemd service and timer that start the nightly watch of a site."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress

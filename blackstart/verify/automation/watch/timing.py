@@ -1,7 +1,5 @@
 """Calculate when the watch is due to run, and when a run counts as missed."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from datetime import UTC, datetime, time, timedelta

@@ -1,7 +1,5 @@
 """Decide which hosts need a twin in this run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 

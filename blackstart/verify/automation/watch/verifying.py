@@ -1,7 +1,5 @@
 """Run ``verify`` in a subprocess and read its JSON output."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import threading

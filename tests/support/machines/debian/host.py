@@ -1,7 +1,5 @@
 """Boot a Debian host, together with a client that is its router and reaches nothing else."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

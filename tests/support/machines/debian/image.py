@@ -3,8 +3,6 @@
 ``python -m tests.support.machines.debian.image`` builds the base image ahead of the tests.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import shutil

@@ -1,7 +1,5 @@
 """Make this checkout's blackstart available on a Debian host, which reaches no registry."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

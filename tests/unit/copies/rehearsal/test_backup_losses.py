@@ -1,7 +1,5 @@
 """Each fault of a backup, beside the similar difference that its age or the isolation explains."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

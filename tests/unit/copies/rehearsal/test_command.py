@@ -1,7 +1,5 @@
 """``blackstart rehearse --plan`` as a person types it: what is restored where, and what is not."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The lines that restore, start and destroy copies, run by a shell with a qm(1) of our own."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

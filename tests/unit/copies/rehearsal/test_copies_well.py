@@ -1,7 +1,5 @@
 """Restored copies: what is known of them decides, and silence proves nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The serial console of a copy, asked for real over a socket like QEMU's."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import threading

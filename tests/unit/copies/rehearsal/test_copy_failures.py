@@ -1,7 +1,5 @@
 """Which line of a failed restore or start is shown, and whether it blames the backup."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.copies.rehearsal.copy_facts import (

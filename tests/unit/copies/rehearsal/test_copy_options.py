@@ -1,7 +1,5 @@
 """From a backup's configuration to the one with which its copy starts, in a real shell."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

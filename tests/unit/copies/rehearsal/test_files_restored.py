@@ -1,7 +1,5 @@
 """Files that an owner's command restored: what was declared decides, and silence proves nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Which copies run together, where, and what is refused, on hosts of any size."""
 
-from __future__ import annotations
-
 import time
 from itertools import count
 from typing import Any

@@ -1,7 +1,5 @@
 """The parts of an upgrade on a copy: the guard, the parcel, and what is read of apt."""
 
-from __future__ import annotations
-
 import io
 import os
 import subprocess

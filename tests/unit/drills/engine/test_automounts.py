@@ -1,7 +1,5 @@
 """A NAS drill lets automounts go idle, and reads them only after the outage."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The downtime of a machine's own reboot counts only if its clock can be trusted."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

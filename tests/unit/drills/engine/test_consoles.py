@@ -1,7 +1,5 @@
 """A boot that stops: its console ends the drill early, and its controller brings it back."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The production drill on a simulated site: every verdict, and everything put back."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from pathlib import Path

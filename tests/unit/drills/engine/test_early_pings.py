@@ -1,7 +1,5 @@
 """Only pings run while a drill reads its baselines."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

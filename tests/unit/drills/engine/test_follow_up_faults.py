@@ -1,7 +1,5 @@
 """Faults that follow another: asked for leave with it, struck when they may, proven ended."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The time for which a drill held its fault, which no budget counts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The leash: what ends a drill early, and that nothing cuts a revert short."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that a drill compares the AAAA records of names declared only with IPv4 addresses."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A host that gave no answer is asked once more before a drill is refused for it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Recover: everything that is open, newest first; one that fails never stops the next."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

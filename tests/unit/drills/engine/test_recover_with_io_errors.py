@@ -1,7 +1,5 @@
 """Recover sends each undo whatever the terminal, the disk and the journal do, and tells it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import subprocess

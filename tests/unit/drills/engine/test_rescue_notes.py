@@ -1,7 +1,5 @@
 """Before arming: what leads back by hand is saved, or nothing is touched."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

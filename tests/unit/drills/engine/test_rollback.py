@@ -1,7 +1,5 @@
 """Rollback: retried within a bound, closed only when proven and nothing is left."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace

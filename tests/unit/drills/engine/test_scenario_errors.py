@@ -1,7 +1,5 @@
 """A scenario that is wrong as it is written: refused with its line, before anything is touched."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from textwrap import dedent, indent
 

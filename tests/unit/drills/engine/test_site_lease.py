@@ -1,7 +1,5 @@
 """The lease between controllers. Its real shell script runs on a directory for each host."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import threading

@@ -1,7 +1,5 @@
 """Tests of the wait for recovery and of its progress messages."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What Docker says of a Compose project with a database, and ways in which it may say otherwise."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

@@ -3,8 +3,6 @@
 What they print is as Debian's nfs-utils 2.6 and coreutils 9 print it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

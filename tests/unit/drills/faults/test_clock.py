@@ -1,7 +1,5 @@
 """Setting a clock wrong and right again, with a ``date`` that sets no computer's clock."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

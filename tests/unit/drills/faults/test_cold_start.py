@@ -1,7 +1,5 @@
 """A cold start on a simulated site: what bit, what came back by itself, and who saw to it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

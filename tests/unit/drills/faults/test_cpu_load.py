@@ -1,7 +1,5 @@
 """Processor load: how many loops, and what counts as a proof."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.faults.cpu_load import load_cpu

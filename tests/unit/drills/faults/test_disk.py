@@ -1,7 +1,5 @@
 """Filling a disk: for real in small, and what is planned and proven from a host's answers."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

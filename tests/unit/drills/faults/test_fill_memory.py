@@ -4,8 +4,6 @@
 line as systemd does (systemd.service(5)), which once left the writer without its variables.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from dataclasses import dataclass, replace

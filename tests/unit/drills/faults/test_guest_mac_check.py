@@ -1,7 +1,5 @@
 """What stops or starts a guest, through the real shell: only the one that has the card."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

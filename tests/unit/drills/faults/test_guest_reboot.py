@@ -1,7 +1,5 @@
 """A guest rebooted by its hypervisor: a later start proves it, and nothing else does."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

@@ -1,7 +1,5 @@
 """A guest stopped hard, its container records lost: who redeploys, and what if nobody does."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

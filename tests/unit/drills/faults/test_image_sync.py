@@ -1,7 +1,5 @@
 """An import of boot images: what proves that one runs, what ends it, and who was killed by it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

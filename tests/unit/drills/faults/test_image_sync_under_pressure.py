@@ -1,7 +1,5 @@
 """An import while memory is short: filled first, seen filled, and undone before anybody starts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

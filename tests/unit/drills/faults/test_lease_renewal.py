@@ -1,7 +1,5 @@
 """A lease renewed: what the guest shows, what its hypervisor sees, and what proves nothing."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Memory faults: what refuses them, what proves them, and what proves nothing."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Iterator

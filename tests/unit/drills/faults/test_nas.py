@@ -1,7 +1,5 @@
 """The NAS's three faults: planned, seen by clients, undone; red when they had no effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

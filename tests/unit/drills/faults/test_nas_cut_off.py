@@ -1,7 +1,5 @@
 """A client that is cut off: from which address and port, and what must not be cut with it."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """``nas-cut-off`` on a node whose pods mount shares that the inventory does not declare."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

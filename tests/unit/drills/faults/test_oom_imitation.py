@@ -1,7 +1,5 @@
 """The imitation of an OOM kill with SIGKILL: what it kills and spares, its verdict and its undo."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 from pathlib import Path

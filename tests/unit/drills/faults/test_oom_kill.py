@@ -1,7 +1,5 @@
 """The OOM kill of one service: its choice of victim, its safeguards, its verdict and its undo."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

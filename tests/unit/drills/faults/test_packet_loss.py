@@ -1,7 +1,5 @@
 """Packet loss: which interface, which tool, and what counts as a proof."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

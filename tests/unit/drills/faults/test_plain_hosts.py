@@ -1,7 +1,5 @@
 """How the faults on a node without guests read real output, and when they refuse or fail."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """When the boot of a node counts as ended."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.drills.faults.base import FaultConfirmation

@@ -1,7 +1,5 @@
 """A Compose project whose containers may be lost: deployed again as it was, on its own data."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Any

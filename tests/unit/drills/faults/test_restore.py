@@ -1,7 +1,5 @@
 """The plan, the verdict and the undo of a service fault cover what goes down with its target."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from types import SimpleNamespace

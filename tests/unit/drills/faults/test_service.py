@@ -1,7 +1,5 @@
 """Tests that a restart covers the whole service, and that every daemon gets a new process."""
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import dataclass, replace
 

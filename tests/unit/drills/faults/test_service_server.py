@@ -1,7 +1,5 @@
 """Tests of the fault that is chosen for a DNS or DHCP server, and of the consent that it needs."""
 
-from __future__ import annotations
-
 import subprocess
 from dataclasses import replace
 from datetime import date

@@ -1,7 +1,5 @@
 """A service held away: what falls with it, what would start it, what proves that it was away."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The faults on one service: containers with a stand-in for docker, and the plans of units."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

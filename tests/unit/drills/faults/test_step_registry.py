@@ -1,7 +1,5 @@
 """What a journal may contain: every step that a release wrote, and nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``ups-shutdown`` on a simulated site: its guards, its measurement, and what is kept of that."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

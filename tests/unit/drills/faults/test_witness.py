@@ -1,7 +1,5 @@
 """Who switches on again when the harness dies: a timer, a person who attends, or nobody."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of what ``addresses-return`` concludes from probes, leases and the clients' logs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

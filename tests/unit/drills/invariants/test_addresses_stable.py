@@ -1,7 +1,5 @@
 """addresses-stable: MAC, address, DNS and certificate agree, with each other and with before."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

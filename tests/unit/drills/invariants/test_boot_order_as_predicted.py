@@ -1,7 +1,5 @@
 """boot-order-as-predicted: a prediction is held against what came back, stage by stage."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

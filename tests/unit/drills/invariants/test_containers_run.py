@@ -1,7 +1,5 @@
 """containers-run: the same services, the same policies, the same data."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.invariants import containers_run

@@ -1,7 +1,5 @@
 """Only what is declared is promised, and all of that."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 import pytest

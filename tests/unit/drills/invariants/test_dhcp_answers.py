@@ -1,7 +1,5 @@
 """dhcp-answers: the declared server offers again in its budget, and no other does."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations
 from typing import Any

@@ -1,7 +1,5 @@
 """The other name servers, while one is away: their answers of just that time, and enough."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Every invariant there is can pass, fail and be unproven; with less evidence it says no more."""
 
-from __future__ import annotations
-
 import inspect
 import pkgutil
 from collections.abc import Iterable, Iterator

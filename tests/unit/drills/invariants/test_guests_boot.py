@@ -1,7 +1,5 @@
 """guests-boot: running, booted, in time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

@@ -1,7 +1,5 @@
 """hosts-return: a host that carries no guest is back in its boot budget, and has booted."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.invariants import hosts_without_guests_boot

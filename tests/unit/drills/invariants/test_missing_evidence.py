@@ -4,8 +4,6 @@ The property behind ``unproven``. Whatever went wrong in a drill, taking any one
 answer out of its record must leave every target that did not pass without a pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import date

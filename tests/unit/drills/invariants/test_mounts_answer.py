@@ -1,7 +1,5 @@
 """mounts-answer: mounted from the declared server, answering, and back in its budget."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """names-resolve: every server, every name, exactly the declared addresses."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.invariants import names_resolve

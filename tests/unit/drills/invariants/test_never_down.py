@@ -1,7 +1,5 @@
 """What must never go down: judged over the whole drill, also while nobody can cut it short."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Nobody killed: the kernel's own line is a failure, its log not read is no pass."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.drills.invariants.base import DrillEvidence

@@ -1,7 +1,5 @@
 """nodes-ready: k3s nodes ready at the addresses they had, and every server's API."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations
 

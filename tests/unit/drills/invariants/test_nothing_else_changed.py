@@ -1,7 +1,5 @@
 """nothing-else-changed: every difference declared, every fact compared."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that drills compare the address each DHCP client would get, not the entries behind it."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """services-answer: what a person would notice is back in its budget, and stays."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drills.invariants import services_answer

@@ -1,7 +1,5 @@
 """Virtual addresses: compared by themselves, wherever they are; held by one of their holders."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

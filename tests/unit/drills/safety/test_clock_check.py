@@ -1,7 +1,5 @@
 """A clock in the past revives no consent that has ended."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

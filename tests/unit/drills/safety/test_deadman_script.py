@@ -4,8 +4,6 @@
 is real: dash, the kernel's boot id and uptime, the files.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A drill saves its own copy of /etc/pve, and a refusal has a command that makes a backup."""
 
-from __future__ import annotations
-
 import tarfile
 from dataclasses import replace
 from pathlib import Path

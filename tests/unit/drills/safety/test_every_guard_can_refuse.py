@@ -1,7 +1,5 @@
 """Every guard there is refuses what it is for, and refuses where it cannot see."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Evidence is readable by its owner alone, whoever writes it."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

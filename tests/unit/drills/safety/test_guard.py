@@ -1,7 +1,5 @@
 """Every guard shown red, and quiet when there is nothing to say."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What the rest of the cluster would do, shown red: memory of survivors, fencing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace

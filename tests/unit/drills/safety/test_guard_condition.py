@@ -1,7 +1,5 @@
 """State of the site, shown red: locks, leftovers of other drills, what must never go down."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """A vmid that belongs to another guest by now, shown red; and what is no other guest."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

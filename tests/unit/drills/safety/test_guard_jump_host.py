@@ -1,7 +1,5 @@
 """The guard ``own-path`` refuses a fault that takes down a jump host."""
 
-from __future__ import annotations
-
 import subprocess
 from ipaddress import IPv4Network
 

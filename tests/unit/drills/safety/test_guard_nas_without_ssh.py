@@ -1,7 +1,5 @@
 """A NAS without a login must serve its clients, and a drill that affects it is refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A host's network is changed only while its management controller answers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The guard ``open-writes`` refuses an outage of a NAS that could corrupt data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """With ``--allow-self``, the guard ``own-path`` refuses only what blackstart could not survive."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from ipaddress import IPv4Address

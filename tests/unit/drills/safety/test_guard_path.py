@@ -1,7 +1,5 @@
 """The harness's own way to what it breaks, shown red."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Whether this is a moment to break things, shown red: copies, work, storage, supply."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Waivers: by name, per run, with a reason; and never of what no reason overrules."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The window: when drills may run, by the owner's own clock."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Without quorum a node resets itself only where high availability is active: check and guard."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Halt and resume, with a drill that runs and with one that would."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

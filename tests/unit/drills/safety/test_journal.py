@@ -1,7 +1,5 @@
 """The journal: on disk when written, chained, and readable after a torn last line."""
 
-from __future__ import annotations
-
 import errno
 import json
 import os

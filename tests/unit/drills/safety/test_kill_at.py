@@ -1,7 +1,5 @@
 """The sweep's own weapon: at the named step the harness and its children are gone, at once."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The machine's list of open drills: found from everywhere, and never forgotten by mistake."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What is open in a journal blocks the next drill."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The lease: one drill at a time, and the holder is named."""
 
-from __future__ import annotations
-
 import json
 import os
 from datetime import UTC, datetime

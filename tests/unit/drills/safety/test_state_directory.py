@@ -1,7 +1,5 @@
 """The place that all users of a machine share: found, made with care, and never forgotten."""
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A result of the kill sweep counts for the code that gave it, and for no other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.support.rack.kill_sweep import Room, digest

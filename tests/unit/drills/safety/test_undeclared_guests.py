@@ -1,7 +1,5 @@
 """Guests that the inventory does not declare go down with their node, and must run again."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

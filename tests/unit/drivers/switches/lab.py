@@ -1,7 +1,5 @@
 """Power drills on a simulated site whose nodes have power switches and no BMC."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

@@ -1,7 +1,5 @@
 """Power cuts and cold starts through switches, including switches that misbehave."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """What the guards require of a power switch."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 

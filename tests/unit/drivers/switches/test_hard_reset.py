@@ -1,7 +1,5 @@
 """The fault ``hard-reset`` on a simulated site."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """``power_switch`` in an inventory file, and the examples in its manual page."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 

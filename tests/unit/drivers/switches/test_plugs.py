@@ -1,7 +1,5 @@
 """The Shelly and Tasmota drivers against plugs on loopback."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

@@ -1,7 +1,5 @@
 """The switches that run a program or ask a person: fence agents, commands, and by hand."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """What entries of fstab mean, VLANs, and which kernel is next."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.hosts import fstab

@@ -1,7 +1,5 @@
 """How a guest is named to its hypervisor, in an inventory with both kinds of nodes."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

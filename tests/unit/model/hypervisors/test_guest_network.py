@@ -1,7 +1,5 @@
 """The address of a card, as Proxmox VE writes it in a guest's configuration."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import pytest

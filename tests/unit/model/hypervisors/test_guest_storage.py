@@ -1,7 +1,5 @@
 """The fix for an unusable storage follows from a reason code, whatever the message says."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.hypervisors.guest_storage import find_storage_problem, storage_problem_fix

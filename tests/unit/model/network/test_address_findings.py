@@ -1,7 +1,5 @@
 """Every finding of an address book: red with both sources, green without, a gap when unread."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@ The files are what dhcpd 4.4.3 and MAAS wrote: before, and after MAAS had cleane
 file for the next start. One guest is reserved, the other has a dynamic host entry alone.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.drivers.dhcpd.conf import read_configuration

@@ -1,7 +1,5 @@
 """The MAAS commands for an address or a name can be pasted, and are printed only if they work."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

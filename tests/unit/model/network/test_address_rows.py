@@ -1,7 +1,5 @@
 """The address book: one row a guest, each source in its column, agreeing or not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How long a lease lasts: from dhcpd's own file to the time that a drill holds, or unproven."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.checking import longest_lease_s

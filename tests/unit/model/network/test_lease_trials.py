@@ -1,7 +1,5 @@
 """A drill tries leases before the fault and after it; a plan, and one without effect, do not."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cache
 from pathlib import Path

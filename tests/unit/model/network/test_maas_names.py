@@ -1,7 +1,5 @@
 """Tests for which names survive when MAAS rewrites its zones."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.network.maas_facts import DnsRecord

@@ -1,7 +1,5 @@
 """A silent node is at another address only if a lease that began after the fault shows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A node has address findings only if a DHCP server that was read assigns its address."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The dead-man's lease: who renews it, and how a drill learns that it has fired."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Overlapping subnets block only if MAAS would declare a reverse zone twice."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.errors import Found, Unproven

@@ -1,7 +1,5 @@
 """Outage bounds hold whatever the truth was; gaps, coverage and distrust."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """What the owner declares not applicable: shown, asked all the same, told when not needed."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import ValidationError
 

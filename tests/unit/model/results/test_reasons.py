@@ -1,7 +1,5 @@
 """The manual explains each judgement that a drill makes itself."""
 
-from __future__ import annotations
-
 from blackstart.model.results.reasons import PLAIN_NAMES, EngineVerdictReason, with_plain_name
 from tests.support.paths import ROOT
 

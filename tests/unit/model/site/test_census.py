@@ -1,7 +1,5 @@
 """The census of libvirt, Incus and network mounts, and the wait for undeclared guests."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import ExitStack
 from dataclasses import replace

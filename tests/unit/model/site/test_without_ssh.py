@@ -1,7 +1,5 @@
 """Many findings with one cause: one line for a person, every finding as data."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Differences between snapshots: their class, and what is none."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What MAAS says differs between two snapshots: every fact has its class, and none is lost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Files as people save them are read, or refused with the character and its line."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The version ordering, compared with dpkg and rpm."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Test how Ceph is read and judged, with answers recorded from Ceph 16."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """etcd's reports and the rulings on them, from the recorded output of real members."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

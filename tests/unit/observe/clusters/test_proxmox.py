@@ -1,7 +1,5 @@
 """The Proxmox VE cluster, from the output of the nodes of a real one."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import date

@@ -3,8 +3,6 @@
 In each recording, b is at first the primary. A host without lines runs no server.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

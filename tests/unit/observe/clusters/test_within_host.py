@@ -1,7 +1,5 @@
 """The disks of md arrays and ZFS pools, and the links of bonds, across a reboot."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

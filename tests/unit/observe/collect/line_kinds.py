@@ -4,8 +4,6 @@ The kind of a line is its first word. Both sides are read from the source, so a 
 covered without being registered. Kinds that only a regular expression names are not found.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Keys that a volume's own header has for the machine's TPM."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

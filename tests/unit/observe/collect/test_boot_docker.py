@@ -1,7 +1,5 @@
 """Where the Compose files of a project are looked for, by the script itself."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

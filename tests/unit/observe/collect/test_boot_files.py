@@ -1,7 +1,5 @@
 """Run the scripts that verify kernels, initrds and GRUB's core image on real files."""
 
-from __future__ import annotations
-
 import gzip
 import lzma
 import os

@@ -1,7 +1,5 @@
 """What loads a host's kernel, read by the script itself from directories of the test's own."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

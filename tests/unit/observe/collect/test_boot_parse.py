@@ -1,7 +1,5 @@
 """What commands never print is never a value: each section on an answer that is not its own."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput

@@ -1,8 +1,6 @@
 """What tells whether containers, modules and the pool with the kernels are there after a boot, read
 by the script itself."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

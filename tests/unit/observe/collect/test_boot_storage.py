@@ -1,7 +1,5 @@
 """What lies below file systems, read by the script itself from directories of the test's own."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """What somebody did by hand, as the real script reads it: Podman, iSCSI, logins, routing."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Compose projects, with an engine of the test's own in place of Docker."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from pathlib import Path

@@ -3,8 +3,6 @@
 The daemons are scripts, and the containers' sandbox is replaced with a plain ``exec``.
 """
 
-from __future__ import annotations
-
 import select
 import shlex
 import socket

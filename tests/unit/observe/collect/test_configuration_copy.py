@@ -1,7 +1,5 @@
 """The copy of ``/etc/pve``: found, unpacked to its end, parsed; and what is no such copy."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

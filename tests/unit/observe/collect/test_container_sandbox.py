@@ -1,7 +1,5 @@
 """The sandbox confines a program like the daemon of an imitated Podman container."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The DHCP server's files, really read by the script: which, whole, and without their keys."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the command that reads the DHCP clients' messages, run with a stand-in journalctl."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -3,8 +3,6 @@
 What each program makes of its options stands in ``tests/looks/hosts``.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """One server's round of questions: polite, and short when nobody answers."""
 
-from __future__ import annotations
-
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.collect.dns_queries import query_declared_names, skipped_queries
 from tests.support.servers.fake_dns import NAMES, Clock, Server

@@ -1,7 +1,5 @@
 """Settings that discard flushes are read from the files and programs that define them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Answers of hosts at the edge of what their readers decide."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.drivers.base import CommandResult

@@ -1,7 +1,5 @@
 """Live firewall rules against saved ones; those of nftables in a real network namespace."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Replay a boot's firewall commands with the genuine tools, in temporary network namespaces."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Drivers, SELinux, UPS, due packages and remote unlocking: from a host's files to the verdict."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Daemons' files, links in mount points and mounts that give no answer, by the real script."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

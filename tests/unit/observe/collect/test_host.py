@@ -1,7 +1,5 @@
 """The host script on this machine, with programs that hang in place of the real ones."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

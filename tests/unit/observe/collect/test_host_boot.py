@@ -1,7 +1,5 @@
 """The boot script on this machine, with files and programs of the test's own."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Output of the host script as data files: each ``.txt`` gives exactly its ``.json``."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

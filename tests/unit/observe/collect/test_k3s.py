@@ -1,7 +1,5 @@
 """Facts of a k3s cluster: complete whoever is away, and in the snapshot of the site."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Leases are tried only where it is allowed, one server after the other."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult

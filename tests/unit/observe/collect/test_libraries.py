@@ -1,7 +1,5 @@
 """The shortcut for ldd(1) lists the same libraries as ldd, and never runs the program."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -3,8 +3,6 @@
 A check that needs such a line passes its tests, and can never fail on a real host.
 """
 
-from __future__ import annotations
-
 import importlib
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """This machine's own network, from the kernel's files."""
 
-from __future__ import annotations
-
 import subprocess
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path

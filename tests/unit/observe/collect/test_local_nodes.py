@@ -1,7 +1,5 @@
 """A node is this machine only if both its ID and its address match."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.site.inventory import Inventory

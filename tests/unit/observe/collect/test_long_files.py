@@ -1,7 +1,5 @@
 """awk and the shell print the same lines of a long file, which affects no other file."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the scripts for ZFS's cache, mount options, addresses, modules and container engines."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

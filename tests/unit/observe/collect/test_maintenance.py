@@ -1,7 +1,5 @@
 """Work and damage: the scripts in a real shell, and what the tools print, taken apart."""
 
-from __future__ import annotations
-
 import fcntl
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The MAC address and the lease of each address are read from ``ip``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.model.network.site_network import HostNetwork

@@ -1,7 +1,5 @@
 """Numbers in the real /proc/sys, which a shell cannot read byte by byte."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

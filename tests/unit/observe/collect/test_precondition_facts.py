@@ -1,7 +1,5 @@
 """Single questions of hosts: the newest file, the supply; and many hosts side by side."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

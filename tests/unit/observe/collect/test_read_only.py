@@ -5,8 +5,6 @@ that it changes nothing, and says here how it is used: what only looks read-only
 ``virsh`` whose socket starts the daemon and its guests, ``sort -o``, ``sed -i``) is told apart.
 """
 
-from __future__ import annotations
-
 import ast
 import importlib
 import pkgutil

@@ -1,7 +1,5 @@
 """Everything that only checks ask, side by side; and each of them silent."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

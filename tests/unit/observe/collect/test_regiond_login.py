@@ -1,7 +1,5 @@
 """The test of the database login in MAAS's regiond.conf, against a stand-in for PostgreSQL."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

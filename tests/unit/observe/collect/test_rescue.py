@@ -1,7 +1,5 @@
 """Notes for a person: what is needed is in them, and nothing private is."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

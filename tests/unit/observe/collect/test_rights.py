@@ -1,7 +1,5 @@
 """A login without root's rights takes nothing for missing that it may not see."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """A node's address counts as saved only if a network manager or failover daemon sets it."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

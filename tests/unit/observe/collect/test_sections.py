@@ -1,7 +1,5 @@
 """Scripts of bounded sections, run by the real shell."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -1,7 +1,5 @@
 """The whole snapshot: complete, parallel, and never held up by what does not answer."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The present login, judged by what a real sshd makes of a configuration."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

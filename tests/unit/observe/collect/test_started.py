@@ -1,7 +1,5 @@
 """When a container began, beside its engine."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.observe.collect.host.docker import seconds_before_ready

@@ -1,7 +1,5 @@
 """A supervised program reaches no server but DNS, and can open logs on a read-only file system."""
 
-from __future__ import annotations
-
 import select
 import shlex
 import socket

@@ -1,7 +1,5 @@
 """Readers of fstab, crypttab, hosts, resolv.conf, interfaces and mounts on what people write."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Sections that run out of time are read again, and reported as timeouts."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 

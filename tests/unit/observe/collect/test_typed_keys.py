@@ -1,7 +1,5 @@
 """Keys of web servers that a person has to unlock at each boot."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

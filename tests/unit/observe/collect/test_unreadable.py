@@ -1,7 +1,5 @@
 """A file that the login cannot read is never taken for an empty or a missing one."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

@@ -1,7 +1,5 @@
 """Unsaved WireGuard peers, policy routes, sysctls and volatile files, read by the real scripts."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

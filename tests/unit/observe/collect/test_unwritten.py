@@ -1,7 +1,5 @@
 """What scripts do at boot, settings in no file, conditions and passwords, by the real script."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

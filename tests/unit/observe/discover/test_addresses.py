@@ -1,7 +1,5 @@
 """Which address a guest is given in a first inventory, and why another one has none."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.errors import UsageError

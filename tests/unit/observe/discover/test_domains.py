@@ -1,7 +1,5 @@
 """Guests of libvirt in a first inventory: what virsh shows of them, and what is left out."""
 
-from __future__ import annotations
-
 import shutil
 from dataclasses import replace
 from pathlib import Path

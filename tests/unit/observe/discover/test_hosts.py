@@ -1,7 +1,5 @@
 """``blackstart discover`` at hosts over ssh: what is a node, what it serves, who refuses."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """Tests that discover merges MAAS's devices with known guests, and proposes DNS and DHCP."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock

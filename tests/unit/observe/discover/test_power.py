@@ -1,7 +1,5 @@
 """``discover`` writes ``power:`` from the hosts' UPS monitors, and notices where it has drifted."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from blackstart.drivers.sections import ScriptSectionOutput

@@ -1,7 +1,5 @@
 """What the doctor says of each thing: reached, wrong with the command that mends it, or away."""
 
-from __future__ import annotations
-
 import os
 import socket
 import time

@@ -1,7 +1,5 @@
 """What the doctor says of hosts: reached by one login, wrong with what mends it, or away."""
 
-from __future__ import annotations
-
 import os
 import pwd
 from dataclasses import replace

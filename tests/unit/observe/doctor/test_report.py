@@ -1,7 +1,5 @@
 """``doctor`` prints each cause once, however many endpoints it affects."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 from rich.console import Console

@@ -1,7 +1,5 @@
 """One timer ends all waits of an instant, each at its own bound."""
 
-from __future__ import annotations
-
 import asyncio
 
 from blackstart.observe.probes.icmp import TICK_S, TimeoutWheel

@@ -1,7 +1,5 @@
 """DHCP probe: up when its own server offers, and whose trouble it is when none does."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """DNS: exactly the declared addresses, names in turn, never more than five a second."""
 
-from __future__ import annotations
-
 import dns.rcode
 import pytest
 

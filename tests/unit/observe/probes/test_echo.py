@@ -1,7 +1,5 @@
 """Echo requests and their answers as bytes, beside icmplib's own."""
 
-from __future__ import annotations
-
 from struct import pack
 
 import pytest

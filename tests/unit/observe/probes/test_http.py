@@ -1,7 +1,5 @@
 """HTTP: the declared status, verified TLS, no redirect followed, bounded."""
 
-from __future__ import annotations
-
 import socket
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """ICMP: real echoes on loopback, a real outage in a network namespace, real refusals."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

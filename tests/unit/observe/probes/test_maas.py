@@ -1,7 +1,5 @@
 """Tests for the request of the MAAS probe."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

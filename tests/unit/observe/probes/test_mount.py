@@ -1,7 +1,5 @@
 """The mount probe: what hangs or is away is down, and nothing piles up behind it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import threading

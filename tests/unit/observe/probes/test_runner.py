@@ -1,7 +1,5 @@
 """The runner keeps time, whatever its probes do."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from gc import unfreeze

@@ -1,7 +1,5 @@
 """TCP: connects where it may, and never to a secure shell."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -4,8 +4,6 @@ The service, its sockets and the prober are real; only time is virtual, so that 
 seconds and a slow computer measures the same.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import selectors

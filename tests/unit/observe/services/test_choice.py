@@ -1,7 +1,5 @@
 """Which services ``units:`` selects, and what the guard ``consent`` allows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``exclude_units:`` matches each printed name, and spares units that would stop as unneeded."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """``units: all`` identifies a service by where it runs, and respects ``exclude_units:``."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

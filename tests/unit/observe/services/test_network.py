@@ -1,7 +1,5 @@
 """A container needs a BMC for its restart only if the host's network or the login depends on it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

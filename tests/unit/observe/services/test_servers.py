@@ -1,7 +1,5 @@
 """Tests that a request is followed to the server that answers it, or that the search fails."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

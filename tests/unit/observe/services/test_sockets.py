@@ -1,7 +1,5 @@
 """Tests the parsers with what the scripts have printed on Debian 12."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_address
 from pathlib import Path

@@ -3,8 +3,6 @@
 The fault hits a simulated site with a virtual clock, and the suite's commands go to a real sshd.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """The verdicts that two runs of a testinfra suite lead to, and the hosts that it may name."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """Unchanged testinfra suites run through blackstart's connection to a real sshd."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

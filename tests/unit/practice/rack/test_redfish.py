@@ -1,7 +1,5 @@
 """The management controller, asked by OpenStack's own client (sushy) over real HTTPS."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import threading

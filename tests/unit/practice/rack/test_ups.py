@@ -1,7 +1,5 @@
 """The rack's UPS: its battery and outlets on a clock of the test, then its ports."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from pathlib import Path

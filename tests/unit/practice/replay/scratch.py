@@ -4,8 +4,6 @@ Steps of drifts run there with /bin/sh: their paths lead into the directory, and
 commands are a few lines of shell that change a guest's configuration file.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -3,8 +3,6 @@
 The commands are small programs, as in ``test_bench``; the process that replays is a real one.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

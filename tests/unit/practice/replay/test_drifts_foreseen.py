@@ -4,8 +4,6 @@ Here files are real and machines are not; what only a running machine shows (con
 a reboot) is replayed on the rack (``tests/rack/test_incidents.py``).
 """
 
-from __future__ import annotations
-
 import subprocess
 import tarfile
 from collections.abc import Callable, Iterator

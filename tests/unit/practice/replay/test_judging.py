@@ -1,7 +1,5 @@
 """A replay against its drift: each way in which it can be otherwise, and each that is not known."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

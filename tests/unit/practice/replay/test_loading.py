@@ -1,7 +1,5 @@
 """Incidents as files: what is wrong is told with line and remedy, and ours are right."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

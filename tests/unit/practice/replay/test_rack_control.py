@@ -3,8 +3,6 @@
 The commands are small programs in a directory of their own, which come before ours.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

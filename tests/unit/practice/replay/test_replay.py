@@ -1,7 +1,5 @@
 """The order of a replay, and what is left of one that broke off."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Precision and recall: what lowers each, and what is kept apart."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The longest chain, and proposals: each is held against a drill after the change."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

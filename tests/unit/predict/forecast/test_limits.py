@@ -1,7 +1,5 @@
 """A forecast is given only where it is useful, and one from a single boot allows for a slow one."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.predict.forecast import report

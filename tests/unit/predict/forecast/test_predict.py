@@ -1,7 +1,5 @@
 """When each subject is away, and from what that is known."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

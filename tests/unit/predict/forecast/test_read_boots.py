@@ -1,7 +1,5 @@
 """Past boots from recorded journals, and from journals that are written here entry by entry."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

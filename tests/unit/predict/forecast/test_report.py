@@ -1,7 +1,5 @@
 """A forecast in the terminal: a few lines, all of it on request, and never at a finding's cost."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.results.finding import Finding, decide

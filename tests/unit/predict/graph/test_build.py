@@ -1,7 +1,5 @@
 """The boot graph of sites, link by link: each says what waits for what, and how that is known."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

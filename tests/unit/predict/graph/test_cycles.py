@@ -1,7 +1,5 @@
 """What waits for itself is found, with the lines that make it so; and what breaks it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """What takes down what, and what pairs have in common."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig

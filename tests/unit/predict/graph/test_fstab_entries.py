@@ -1,7 +1,5 @@
 """The boot graph reads an entry of fstab as the checks do."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

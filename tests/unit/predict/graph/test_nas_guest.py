@@ -1,7 +1,5 @@
 """A NAS that is a guest, in the boot graph and the cycle check."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.predict.graph.cycles import find_boot_dependency_cycles

@@ -1,7 +1,5 @@
 """What holds of every site, however it is put together."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from graphlib import TopologicalSorter
 

@@ -1,7 +1,5 @@
 """The boot graph of the rack, as its seed writes it: everything starts, in these stages."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from blackstart.model.hosts.boot import FstabLine

@@ -1,7 +1,5 @@
 """Cycles of random graphs, against the distance of each part to itself in a table of all."""
 
-from __future__ import annotations
-
 from itertools import product
 from math import inf
 

@@ -1,7 +1,5 @@
 """When what is there: stages, delays, times from earlier drills, and what comes last."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.outages.boot_graph import (

@@ -1,7 +1,5 @@
 """What the boot graph could not read is reported once for each cause."""
 
-from __future__ import annotations
-
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.values.observed import Observed
 from blackstart.predict.graph.outlook import analyse_boot_graph

@@ -1,7 +1,5 @@
 """``blackstart power`` and the power findings of ``verify``, from hosts' answers to the output."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

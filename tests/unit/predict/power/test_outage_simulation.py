@@ -1,7 +1,5 @@
 """``play`` follows the rules of NUT and apcupsd, names causes, and its fixes work."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

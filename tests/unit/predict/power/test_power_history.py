@@ -1,7 +1,5 @@
 """``power-history`` on a simulated site: what it refuses, and what it foretells."""
 
-from __future__ import annotations
-
 import runpy
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Public reports that take a calculation: from the reporter's files to the forecast."""
 
-from __future__ import annotations
-
 import pytest
 
 from blackstart.model.site.inventory import Inventory

@@ -1,7 +1,5 @@
 """From the files of hosts and what their UPS says to the setup from which histories are played."""
 
-from __future__ import annotations
-
 import json
 import os
 

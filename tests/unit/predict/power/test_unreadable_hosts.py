@@ -1,7 +1,5 @@
 """When hosts cannot be read, the power forecast reports each cause once, with its own fix."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from io import StringIO
 from pathlib import Path

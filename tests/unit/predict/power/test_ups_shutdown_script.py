@@ -3,8 +3,6 @@
 Its ``systemd-run`` only records what it is given, so no shutdown command ever runs.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """What is due on a guest: a real apt with a private root, and servers on loopback."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

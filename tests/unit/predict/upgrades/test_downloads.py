@@ -1,7 +1,5 @@
 """Packages and images, fetched from servers on loopback that behave well or badly."""
 
-from __future__ import annotations
-
 import json
 import os
 import tarfile

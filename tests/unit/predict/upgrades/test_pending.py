@@ -1,7 +1,5 @@
 """What is due, read from a real apt and dpkg in a root of the test's own."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

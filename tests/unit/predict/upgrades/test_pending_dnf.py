@@ -1,7 +1,5 @@
 """The dnf part of ``due.sh``, run by a real shell with stand-ins for rpm and dnf."""
 
-from __future__ import annotations
-
 from blackstart.drivers.sections import run_section, shell_section
 from blackstart.predict.upgrades import collect as due
 from blackstart.predict.upgrades.package_plan import read_plan

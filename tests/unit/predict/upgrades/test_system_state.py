@@ -3,8 +3,6 @@
 States are read from text as the script prints it; ``tests/machine`` runs the script itself.
 """
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

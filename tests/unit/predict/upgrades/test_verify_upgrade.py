@@ -1,7 +1,5 @@
 """Around an upgrade of nodes: which state is kept, the way back, the order, the verdict."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

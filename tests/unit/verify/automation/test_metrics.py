@@ -1,7 +1,5 @@
 """Metrics as Prometheus reads them, and a dashboard that asks for no others."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

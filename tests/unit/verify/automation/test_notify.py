@@ -1,7 +1,5 @@
 """Messages about unattended drills, sent by Apprise to a receiver on this computer."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

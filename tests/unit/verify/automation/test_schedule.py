@@ -1,7 +1,5 @@
 """Schedules as units of systemd: what is written is read back, whatever a path is called."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

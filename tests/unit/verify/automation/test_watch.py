@@ -1,7 +1,5 @@
 """Nights of the watch, with scripted results of ``verify`` and real deliveries through Apprise."""
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """The watch's timing, unit files, fingerprints and subprocess handling."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

@@ -3,8 +3,6 @@
 The guard, the comparison, the journal, the record, its views and the commands are the real ones.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """Turn the readings from an outage of the internet into judgements."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime

@@ -1,7 +1,5 @@
 """Look up names on a host, through the servers in its own resolv.conf."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from blackstart.drivers.base import CommandRunner

@@ -4,8 +4,6 @@ A record of the site has the same TTL in every reply. Any other answer may come 
 from a resolver that has kept the internet, and so proves nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -4,8 +4,6 @@ Docker waits up to a minute before it restarts a failed container, so a shorter 
 restart loop.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress

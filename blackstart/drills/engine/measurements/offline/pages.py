@@ -3,8 +3,6 @@
 The drill cuts off the server and not the browser, so such a page is only a warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from blackstart.drills.engine.measurements.offline.names import MAX_NAMES, HostNames, linked_hosts

@@ -3,8 +3,6 @@
 The cause of a loss is restarted first, and then whatever depends on it and has not followed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

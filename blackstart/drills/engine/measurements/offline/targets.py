@@ -1,7 +1,5 @@
 """Find the inventory's local targets that do not work while a host has no internet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 

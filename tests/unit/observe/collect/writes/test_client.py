@@ -1,7 +1,5 @@
 """The client's script, run on this computer with a local file system in place of a share."""
 
-from __future__ import annotations
-
 import mmap
 import os
 import re

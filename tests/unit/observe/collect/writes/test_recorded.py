@@ -4,8 +4,6 @@ The host mounts its own shares. A network namespace with the address 198.51.100.
 client. Mounts without open files were removed from the recordings.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

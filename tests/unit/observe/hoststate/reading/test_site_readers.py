@@ -1,7 +1,5 @@
 """Guests without an ssh login are read through their hypervisor, if they can be entered."""
 
-from __future__ import annotations
-
 import subprocess
 from base64 import b64decode, b64encode
 from dataclasses import dataclass, field
