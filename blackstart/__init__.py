@@ -5,13 +5,8 @@ A command imports this package before it starts pytest: PYTEST_DONT_REWRITE.
 
 from importlib import import_module
 
-from ._compat import modules as _modules
-from ._compat import names as _names
-
 __version__ = "0.9.0"
 
-_modules.install()
-_names.install()
 
 # Not from typing: ``python -m blackstart`` imports this with the working directory on sys.path.
 TYPE_CHECKING = False

@@ -42,7 +42,7 @@ def test_dhcp_server_offers(dhcp_server: str, facts: SiteFacts, inventory: Inven
         f"DHCP server {dhcp_server} ({declared.address}) offers no address",
         evidence=offers.source,
         fix="check that the DHCP server is running and that its address pool is not full",
-        touches=(declared.guest,) if declared.guest else (),
+        touches=(declared.host,) if declared.host else (),
     )
 
 

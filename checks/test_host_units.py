@@ -439,7 +439,7 @@ def _hosts_dns_server(inventory: Inventory, host: str) -> bool:
     declared = inventory.guests.get(host) or inventory.nodes.get(host)
     servers = inventory.dns.servers.values() if inventory.dns else ()
     return any(
-        server.guest == host or (declared is not None and server.address == declared.address)
+        server.host == host or (declared is not None and server.address == declared.address)
         for server in servers
     )
 

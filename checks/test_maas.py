@@ -32,7 +32,7 @@ def maas(facts: SiteFacts, inventory: Inventory) -> MaasFacts:
 
 def _operations_restarting_maas(inventory: Inventory) -> tuple[str, ...] | None:
     """Return the operations that restart MAAS, or ``None`` if its node is unknown."""
-    home = inventory.maas.guest if inventory.maas else None
+    home = inventory.maas.host if inventory.maas else None
     if home is None:
         return None
     node = inventory.guests[home].node if home in inventory.guests else home

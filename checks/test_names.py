@@ -47,7 +47,7 @@ def test_name_server_gives_every_declared_name(
         evidence=tuple(sources),
         fix="correct the record on the DNS server, or dns.names in the inventory; a secondary "
         "may need a new zone transfer",
-        touches=(server.guest,) if server and server.guest else (),
+        touches=(server.host,) if server and server.host else (),
     )
     if unreadable:
         raise Unproven("; ".join(unreadable), because=first_cause_if_all_known(unreadable.values()))

@@ -1,11 +1,10 @@
 """Helpers for writing checks."""
 
 from collections.abc import Iterable, Mapping
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 import pytest
 
-from blackstart._compat.members import DeprecatedAttributeAlias
 from blackstart.checking.accepted_failures import raise_unless_accepted
 from blackstart.errors import Found
 from blackstart.errors import Unproven as Unproven
@@ -31,7 +30,6 @@ from blackstart.model.values.located import FileLocation
 from blackstart.model.values.observed import cache_last_call
 from blackstart.runtime.invocation import blackstart_command
 
-T = TypeVar("T")
 BootFactsByHost = Mapping[str, HostBootFacts]
 """The type of the ``host_boot_facts`` fixture: each host's boot facts, by host name."""
 
@@ -68,7 +66,7 @@ def expect(  # noqa: PLR0913 - a keyword each
         )
 
 
-def value_of(fact: Observed[T]) -> T:  # noqa: UP047 (T is a released name)
+def value_of[T](fact: Observed[T]) -> T:
     """Return the value of a fact. Raises ``Unproven``, citing its source, if it was not read."""
     if fact.value is None:
         raise Unproven(f"{fact.source}: {fact.error or 'no answer'}", because=fact.because)
@@ -120,8 +118,7 @@ class HostBootView:
         self._last_source = ""
 
     def __getattr__(self, name: str) -> Any:
-        is_old_name = isinstance(getattr(HostBootFacts, name, None), DeprecatedAttributeAlias)
-        if name not in HostBootFacts.model_fields and not is_old_name:
+        if name not in HostBootFacts.model_fields:
             raise AttributeError(f"a host has no fact {name!r}")
         fact = getattr(self.facts, name)
         value = value_of(fact)

@@ -2,9 +2,6 @@
 
 from collections.abc import Iterable
 
-from blackstart.model.hosts.container_commands import (
-    matches_compose_project as matches_compose_project,  # noqa: PLC0414 (a released name)
-)
 from blackstart.model.hosts.docker import DockerContainer
 
 

@@ -211,7 +211,7 @@ def _unit_starts_container(starter: ContainerStarterUnit, unit: str, item: Docke
 
 def declared_compose_projects(inventory: Inventory, host: str) -> tuple[str, ...]:
     """Return the names of the Compose projects that the inventory declares on a host."""
-    return tuple(name for name, item in inventory.compose.items() if item.guest == host)
+    return tuple(name for name, item in inventory.compose.items() if item.host == host)
 
 
 def docker_unit(facts: HostBootFacts) -> LoadedSystemdUnit:

@@ -40,9 +40,9 @@ from blackstart.model.hypervisors.guest_address import reserved_by_mac
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.consent_hint import first_reboot_hint
-from blackstart.model.site.inventory import SshAccess
 from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.site.sections import hostname
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.encodings import decode
 from blackstart.model.values.text import count
 from blackstart.observe.collect.local_machine import local_interface_to

@@ -46,8 +46,8 @@ from blackstart.loader.ansible import MOST_HOSTS, read_ansible
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
-from blackstart.model.site.inventory import Inventory, SshAccess
-from blackstart.model.site.ssh_access import ssh_command
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess, ssh_command
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.dns_queries import PAUSE_S

@@ -13,7 +13,8 @@ import click
 from blackstart.cli.options import JSON_PRINTED, inventory_option
 from blackstart.cli.site import DefaultSitePolicy, is_given
 from blackstart.connect.locate import MAIN_RACK, location_of
-from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
@@ -92,7 +93,7 @@ class IncidentReplaySession:
         misconfiguration is still applied. Raises ``Unproven`` if
         ``IncidentReplayRunner.reset_and_record_baseline`` does.
         """
-        site, clock, drills = self.inventory.site, SystemClock(), lease_directory()
+        site, clock, drills = self.inventory.site, SystemClock(), machine_directory()
         log = self.records.directory / "log.txt"
         bench = RackReplayEnvironment(self.file, self.inventory, PACKAGE.parent, log)
         replay = IncidentReplayRunner(bench, self.records, click.echo)

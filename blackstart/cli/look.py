@@ -5,7 +5,6 @@ from pathlib import Path
 
 import click
 
-from blackstart._compat.table import FIXTURES
 from blackstart.cli.options import INVENTORY
 from blackstart.connect.locate import enter_location
 from blackstart.connect.wiring import connect
@@ -82,7 +81,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
 def _fixtures_of_check(check: str, host: str, api: str | None) -> set[str]:
     """Return a check's fixtures. Raises ``UsageError`` if a snapshot cannot reproduce the check."""
     fixtures = {
-        node.name.removeprefix("test_"): {FIXTURES.get(it.arg, it.arg) for it in node.args.args}
+        node.name.removeprefix("test_"): {it.arg for it in node.args.args}
         for directory in (Path("checks"), PACKAGE / "checks")
         for file in directory.glob("test_*.py")
         for node in _parse_statements(file)

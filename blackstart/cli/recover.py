@@ -21,8 +21,8 @@ from blackstart.drills.safety.halt import halt as halt_site
 from blackstart.drills.safety.halt import resume as resume_site
 from blackstart.drills.safety.host_lease import HostLeaseClient, HostLeaseStatus, hosts_to_read
 from blackstart.drills.safety.open_faults import find_open_faults, open_faults_of_other_sites
-from blackstart.drills.safety.site_lock import controller_id, lease_directory
-from blackstart.drills.safety.state_directory import user_at_host
+from blackstart.drills.safety.site_lock import controller_id
+from blackstart.drills.safety.state_directory import machine_directory, user_at_host
 from blackstart.drills.workloads.leftovers import LeftoverCanary, find_leftover_canaries
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.loader.inventory import load
@@ -68,7 +68,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
         raise Unproven("\n".join(elsewhere))
     location = location_of(inventory) if list_only else _enter_site(inventory)
     scan = partial(
-        find_open_faults, drills, inventory.site, lease_directory(), since=location.made_at
+        find_open_faults, drills, inventory.site, machine_directory(), since=location.made_at
     )
     survey = scan()
     owner = Path(inventory_file).stat().st_uid
@@ -91,7 +91,7 @@ def recover(inventory_file: str, drills: Path, list_only: bool) -> None:
                 if survey.unread:  # the hosts may have confirmed the undo of a lost journal
                     survey = scan()
             leftovers = find_leftover_canaries(
-                drills, inventory.site, lease_directory(), since=location.made_at, owner=owner
+                drills, inventory.site, machine_directory(), since=location.made_at, owner=owner
             )
             good &= _print_leftover_canaries([*leftovers], aside)
         finally:
@@ -123,7 +123,7 @@ def _describe_other_sites(inventory: Inventory, drills: Path) -> list[str]:
     """Describe the open faults of other sites, each with the command that reverts it."""
     lines = []
     for site, found in open_faults_of_other_sites(
-        drills, inventory.site, lease_directory()
+        drills, inventory.site, machine_directory()
     ).items():
         for fault in found.open:
             unknown = RACK_INVENTORY if site == RACK_SITE else f"INVENTORY-OF-{site}"
@@ -156,7 +156,7 @@ def _revert_open_faults(
         recovering = LeftoverFaultReverter(
             with_confirmed_guests(site),
             drills,
-            lease_directory(),
+            machine_directory(),
             lambda text: aside.queue_line(f"  {text}"),
             owner,
         )
@@ -221,7 +221,7 @@ def halt(inventory_file: str, why: str) -> None:
     inventory = load(Path(inventory_file), own_faults=False)
     require_site(inventory)
     site = inventory.site
-    halt_site(lease_directory(), site, why)
+    halt_site(machine_directory(), site, why)
     click.echo(f"{site} is halted on this computer: a running drill will revert its fault and end")
     for line in _halt_other_controllers(inventory, why):
         click.echo(line)
@@ -238,7 +238,7 @@ def resume(inventory_file: str) -> None:
     """
     inventory = load(Path(inventory_file), own_faults=False)
     site = inventory.site
-    was_halted = resume_site(lease_directory(), site)
+    was_halted = resume_site(machine_directory(), site)
     statuses = _run_on_hosts(inventory, "resume")
     for host, status in statuses.items():
         if status.halt:
@@ -280,7 +280,7 @@ def _run_on_hosts(
             if site.background_runner is None:
                 return {}
             runner = with_confirmed_guests(site).runner
-            client = HostLeaseClient(runner, controller_id(inventory.site, lease_directory()))
+            client = HostLeaseClient(runner, controller_id(inventory.site, machine_directory()))
             return client.run_all(hosts, operation, **values)
     except BlackstartError as error:
         return {", ".join(hosts): HostLeaseStatus(responded=False, error=mask(str(error)))}

@@ -30,7 +30,8 @@ from blackstart.drills.safety.open_drills import CHECKPOINT
 from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drills.safety.own_machine.unattended import read_logins
-from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, DriverError, Refusal, describe_error
@@ -63,7 +64,7 @@ def _entering_run(checkpoint: RebootCheckpoint) -> Iterator[Inventory]:
 
 def finish(directory: Path) -> None:
     """Judge and publish the drill in ``directory``. Any error makes it unproven."""
-    checkpoint, leases = read_checkpoint(directory), lease_directory()
+    checkpoint, leases = read_checkpoint(directory), machine_directory()
     with _entering_run(checkpoint) as inventory:
         reason, is_interrupted = "", False
         with hold_site_lock(inventory.site, "the second half of a reboot", SystemClock(), leases):
@@ -87,7 +88,7 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
     gap = measure_gap(journal.of(REBOOTING)[0], began_at, environ.get(SHUTDOWN_VARIABLE, ""))
     clock = ShiftedClock(gap.offset_s)
     options = DrillOptions(
-        begin["scenario"], begin["budget_s"], None, directory, directory.parent, lease_directory()
+        begin["scenario"], begin["budget_s"], None, directory, directory.parent, machine_directory()
     )
     printer = ProgressPrinter(
         clock, partial(append_to_log, checkpoint.run), recorded.begin_entry.at
@@ -115,7 +116,7 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
 def close_if_abandoned(directory: Path) -> None:
     """Close and publish a drill whose halves are neither queued nor running. Errors are printed."""
     try:
-        checkpoint, leases = read_checkpoint(directory), lease_directory()
+        checkpoint, leases = read_checkpoint(directory), machine_directory()
         with _entering_run(checkpoint) as inventory:
             runner = local_runner(inventory, SshRunner({}), [checkpoint.node])
             units = RebootUnits(runner, checkpoint.node, checkpoint.unit)

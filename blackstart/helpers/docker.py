@@ -1,6 +1,6 @@
 """Public helpers for Docker containers and Compose projects."""
 
-from blackstart.checking.compose import compose_up_command, matches_compose_project
+from blackstart.checking.compose import compose_up_command
 from blackstart.checking.container_addresses import find_dynamic_address_uses
 from blackstart.checking.container_configs import container_config_fix, without_temporary_containers
 from blackstart.checking.docker import (
@@ -20,6 +20,7 @@ from blackstart.checking.docker import (
     units_starting_container,
 )
 from blackstart.checking.recreated_containers import databases_lost_with, find_recreated_containers
+from blackstart.model.hosts.container_commands import matches_compose_project
 from blackstart.model.repairs.containers import STARTS_STOPPED_CONTAINERS, set_restart_policy
 from blackstart.verify.verification.container_history import track_containers
 

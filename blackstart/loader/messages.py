@@ -11,7 +11,7 @@ from pydantic_core import ErrorDetails
 
 from blackstart.loader.document import format_value_for_error
 from blackstart.model.site.document import Path, did_you_mean
-from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.inventory import ComposeProject, Hosted, Inventory
 from blackstart.model.site.sections import InvalidIpAddressError
 
 
@@ -45,7 +45,7 @@ class _ValidationIssue:
 
 def _describe_unknown_key(finding: _ValidationIssue) -> str:
     models = _models_at(finding)
-    if finding.key == "guest" and models and isinstance(getattr(models[0], "guest", 0), property):
+    if finding.key == "guest" and models and issubclass(models[0], Hosted | ComposeProject):
         return "'guest' is the earlier name of 'host', and both are given; remove 'guest'"
     return f"unknown key '{finding.key}'; {did_you_mean(finding.key, _valid_keys_at(finding))}"
 

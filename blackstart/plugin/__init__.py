@@ -12,7 +12,6 @@ from types import ModuleType
 
 import pytest
 
-from blackstart._compat import modules as old_paths
 from blackstart.plugin.detection import is_blackstart_source, uses_blackstart
 from blackstart.plugin.shared_options import claim_inventory, is_defined, share_ansible_options
 
@@ -30,7 +29,6 @@ def pytest_load_initial_conftests(
     early_config: pytest.Config, parser: pytest.Parser, args: list[str]
 ) -> Generator[None]:
     """Activate blackstart, if possible before pytest captures output and imports conftest.py."""
-    old_paths.install()  # pytest's finder is first if blackstart was imported before pytest started
     if uses_blackstart(early_config, args):
         _activate(early_config, parser, args)
         return (yield)

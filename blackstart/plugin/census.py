@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
     from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 
-SOURCES = ("inventory", "site", "looks", "facts", "host_boots", "readiness")
+SOURCES = ("inventory", "site", "raw_facts", "facts", "host_boot_facts", "hypervisor_and_bmc_facts")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
 _REPORTED_NOTICES: pytest.StashKey[set[str]] = pytest.StashKey()
 

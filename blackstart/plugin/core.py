@@ -41,27 +41,21 @@ from blackstart.plugin.fact_fixtures import (
     clusters,
     facts,
     host_boot_facts,
-    host_boots,
-    host_dues,
     host_states,
     hypervisor_and_bmc_facts,
-    looks,
     pending_upgrades,
     power_forecast,
     proxmox,
     raw_facts,
-    readiness,
     requires_proxmox,
-    with_proxmox,
 )
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.masking import MaskingPlugin
 from blackstart.plugin.missing_site import stop_without_site
-from blackstart.plugin.old_fixtures import is_replaced, rehearsal_turn, warn_about_old_fixtures
 from blackstart.plugin.outcome import EXIT_CODES, ExitCodePlugin
 from blackstart.plugin.publishing import PUBLISHING
-from blackstart.plugin.pytest_private import require_supported_pytest, set_missing_option_defaults
+from blackstart.plugin.pytest_private import is_replaced, require_supported_pytest
 from blackstart.plugin.reruns import NoRerunPlugin
 from blackstart.plugin.results import RESULTS, ScenarioRecordPlugin
 from blackstart.plugin.scenarios import (
@@ -85,8 +79,6 @@ from blackstart.plugin.targets import (
     target_guest,
     target_host,
     whole_site,
-    willing_guest,
-    willing_host,
 )
 from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
 from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
@@ -109,26 +101,18 @@ __all__ = [
     "clusters",
     "facts",
     "host_boot_facts",
-    "host_boots",
-    "host_dues",
     "host_states",
     "hypervisor_and_bmc_facts",
-    "looks",
     "node",
     "pending_upgrades",
     "power_forecast",
     "proxmox",
     "raw_facts",
-    "readiness",
-    "rehearsal_turn",
     "requires_proxmox",
     "target_guest",
     "target_host",
     "target_unit_or_container",
     "whole_site",
-    "willing_guest",
-    "willing_host",
-    "with_proxmox",
 ]
 NO_GUEST = FindingRootCause(
     "guests",
@@ -358,7 +342,6 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register blackstart's markers and the plugin objects that this run needs."""
-    set_missing_option_defaults(config)
     config.addinivalue_line(
         "markers",
         "drill(fault, budget, duration): injects a fault; budget is the time allowed for "
@@ -465,12 +448,11 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
     """Print the drills that the user may not expect, and the plan if the rack is not running."""
-    from blackstart.plugin.targets import describe_drills_on_nodes, describe_planned_drill
+    from blackstart.plugin.targets import describe_planned_drill
 
     matches = [*describe_file_matches(config, items)]
     if not config.stash.get(UNASKED, False):
-        is_plan = config.getoption("plan") and INVENTORY in config.stash
-        return matches + (describe_drills_on_nodes(items, _inventory_of(config)) if is_plan else [])
+        return matches
     told = [describe_planned_drill(item, _inventory_of(config)) for item in items]
     return [
         "the practice rack is not running, so this plan comes from the inventory and "
@@ -526,9 +508,8 @@ def pytest_pycollect_makeitem(
 
 def _uses_pending_upgrades(collector: pytest.Collector, function: FunctionType) -> bool:
     """Return whether a test requests blackstart's fixture, and not a project's of the same name."""
-    names = parameter_names(function)
-    if "pending_upgrades" not in names:
-        return "host_dues" in names
+    if "pending_upgrades" not in parameter_names(function):
+        return False
     if shipped_module_name(collector.path) is not None:
         return True
     return INVENTORY in collector.config.stash and not is_replaced(collector, "pending_upgrades")
@@ -537,8 +518,6 @@ def _uses_pending_upgrades(collector: pytest.Collector, function: FunctionType) 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate a drill for each consenting target, and a check for each guest or server."""
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
-    if check or metafunc.definition.get_closest_marker("drill"):
-        warn_about_old_fixtures(metafunc)
     is_real = SIMULATED not in stash and TWINS not in stash
     if check and INVENTORY in stash and is_real and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])

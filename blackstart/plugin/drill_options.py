@@ -34,7 +34,7 @@ TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
 def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
     from blackstart.drills.safety.options import DrillOptions, unused_path
-    from blackstart.drills.safety.site_lock import lease_directory
+    from blackstart.drills.safety.state_directory import machine_directory
     from blackstart.model.values.durations import parse_duration
     from blackstart.plugin.identity import identify
     from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
@@ -58,7 +58,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         directory=unused_path(drills / name),
         drills=drills,
         past_drills=partial(past_drills, drills=drills),
-        leases=lease_directory(),
+        leases=machine_directory(),
         plan_only=config.getoption("plan"),
         waive=config.stash[WAIVED],
         attended=is_attended,

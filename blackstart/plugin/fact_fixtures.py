@@ -38,44 +38,32 @@ NO_PROXMOX = "the inventory declares no Proxmox VE API"
 
 
 @pytest.fixture(scope="session")
-def looks(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
-    """Read the site. Projects override this released name, so the other fixtures request it."""
+def raw_facts(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
+    """Return everything that was read from the site, each part a result or a ``DriverError``."""
     return read_site(request, inventory)
 
 
 @pytest.fixture(scope="session")
-def raw_facts(looks: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return everything that was read from the site, each part a result or a ``DriverError``."""
-    return looks
-
-
-@pytest.fixture(scope="session")
-def facts(looks: Mapping[str, Any]) -> SiteFacts:
+def facts(raw_facts: Mapping[str, Any]) -> SiteFacts:
     """Return the current state of the site's nodes, guests and mounts."""
     from blackstart.model.snapshots.facts import SiteFacts
     from blackstart.observe.collect.snapshots import FACTS
 
-    found = looks[FACTS]
+    found = raw_facts[FACTS]
     if isinstance(found, DriverError):
         raise Unproven(f"the site could not be read: {found}")
     return SiteFacts.model_validate(found)
 
 
 @pytest.fixture(scope="session")
-def host_boots(looks: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
-    """Extract the boot facts. Projects override this released name."""
+def host_boot_facts(raw_facts: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
+    """Return each host's boot configuration and state, by host name."""
     from blackstart.observe.collect.snapshots import HOSTS
 
-    found: Mapping[str, HostBootFacts] | DriverError = looks[HOSTS]
+    found: Mapping[str, HostBootFacts] | DriverError = raw_facts[HOSTS]
     if isinstance(found, DriverError):
         raise Unproven(f"no host could be read: {found}")
     return found
-
-
-@pytest.fixture(scope="session")
-def host_boot_facts(host_boots: Mapping[str, HostBootFacts]) -> Mapping[str, HostBootFacts]:
-    """Return each host's boot configuration and state, by host name."""
-    return host_boots
 
 
 @pytest.fixture(scope="session")
@@ -139,10 +127,12 @@ def _survey(request: pytest.FixtureRequest, inventory: Inventory) -> _Views:
 
 
 @pytest.fixture(scope="session")
-def host_dues(
-    request: pytest.FixtureRequest, inventory: Inventory, host_boots: Mapping[str, HostBootFacts]
+def pending_upgrades(
+    request: pytest.FixtureRequest,
+    inventory: Inventory,
+    host_boot_facts: Mapping[str, HostBootFacts],
 ) -> Mapping[str, PendingUpgrade]:
-    """Read the pending upgrades. Projects override this released name."""
+    """Return each host's pending upgrades. A check that uses this runs only before an upgrade."""
     from blackstart.predict.upgrades.collect import (
         read_pending_upgrades,
         summarise_pending_upgrades,
@@ -150,62 +140,45 @@ def host_dues(
 
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:
-        dues = read_pending_upgrades(request.getfixturevalue("site").runner, host_boots)
+        dues = read_pending_upgrades(request.getfixturevalue("site").runner, host_boot_facts)
     else:
         from blackstart.plugin.engine import read_upgrades_on_workers
 
-        dues = read_upgrades_on_workers(engine, inventory, host_boots)
+        dues = read_upgrades_on_workers(engine, inventory, host_boot_facts)
     if file is not None:
         Path(file).write_text(
-            json.dumps(summarise_pending_upgrades(dues, host_boots), indent=1) + "\n", "utf-8"
+            json.dumps(summarise_pending_upgrades(dues, host_boot_facts), indent=1) + "\n", "utf-8"
         )
     return dues
 
 
 @pytest.fixture(scope="session")
-def pending_upgrades(host_dues: Mapping[str, PendingUpgrade]) -> Mapping[str, PendingUpgrade]:
-    """Return each host's pending upgrades. A check that uses this runs only before an upgrade."""
-    return host_dues
-
-
-@pytest.fixture(scope="session")
-def readiness(looks: Mapping[str, Any]) -> HypervisorAndBmcFacts:
-    """Extract the facts about hypervisors and BMCs. Projects override this released name."""
+def hypervisor_and_bmc_facts(raw_facts: Mapping[str, Any]) -> HypervisorAndBmcFacts:
+    """Return the data from hypervisors' APIs, BMCs and configuration backups."""
     from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
     from blackstart.observe.collect.snapshots import READINESS
 
-    found = looks.get(READINESS, HypervisorAndBmcFacts())
+    found = raw_facts.get(READINESS, HypervisorAndBmcFacts())
     if isinstance(found, DriverError):
         raise Unproven(f"the site could not be read: {found}")
     return HypervisorAndBmcFacts.model_validate(found)
 
 
-@pytest.fixture(scope="session")
-def hypervisor_and_bmc_facts(readiness: HypervisorAndBmcFacts) -> HypervisorAndBmcFacts:
-    """Return the data from hypervisors' APIs, BMCs and configuration backups."""
-    return readiness
-
-
 @pytest.fixture
-def with_proxmox(inventory: Inventory) -> None:
-    """Deprecated; use ``requires_proxmox``."""
+def requires_proxmox(inventory: Inventory) -> None:
+    """Skip the check if the inventory declares no Proxmox VE API."""
     if inventory.proxmox is None:
         pytest.skip(NO_PROXMOX)
 
 
 @pytest.fixture
-def requires_proxmox(with_proxmox: None) -> None:
-    """Skip the check if the inventory declares no Proxmox VE API."""
-
-
-@pytest.fixture
-def proxmox(readiness: HypervisorAndBmcFacts, inventory: Inventory) -> ProxmoxFacts:
+def proxmox(hypervisor_and_bmc_facts: HypervisorAndBmcFacts, inventory: Inventory) -> ProxmoxFacts:
     """Return the data from the Proxmox VE API; skip the check if the inventory declares none."""
     if inventory.proxmox is None:
         pytest.skip(NO_PROXMOX)
-    if readiness.proxmox is None:
+    if hypervisor_and_bmc_facts.proxmox is None:
         raise Unproven("the Proxmox VE API was not queried")
-    return readiness.proxmox
+    return hypervisor_and_bmc_facts.proxmox
 
 
 # Fixtures that are derived from the facts.
@@ -215,14 +188,14 @@ def proxmox(readiness: HypervisorAndBmcFacts, inventory: Inventory) -> ProxmoxFa
 def boot_graph(
     inventory: Inventory,
     facts: SiteFacts,
-    host_boots: Mapping[str, HostBootFacts],
-    readiness: HypervisorAndBmcFacts,
+    host_boot_facts: Mapping[str, HostBootFacts],
+    hypervisor_and_bmc_facts: HypervisorAndBmcFacts,
 ) -> BootGraph:
     """Return the graph of the site's boot dependencies after a cold start."""
     from blackstart.predict.graph.build import boot_graph as built
     from blackstart.predict.graph.builder import boot_inputs
 
-    return built(boot_inputs(inventory, facts, host_boots, readiness.proxmox))
+    return built(boot_inputs(inventory, facts, host_boot_facts, hypervisor_and_bmc_facts.proxmox))
 
 
 @pytest.fixture
@@ -254,7 +227,7 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Powe
     drills = config.invocation_params.dir / str(config.getoption("drills"))
     forecast = None
     if inventory.supplies:
-        hosts, ready = map(request.getfixturevalue, ("host_boots", "readiness"))
+        hosts, ready = map(request.getfixturevalue, ("host_boot_facts", "hypervisor_and_bmc_facts"))
         forecast = site_forecast(inventory, hosts, ready, measured_stops(inventory.site, drills))
     with_allure = config.getoption("allure_report_dir", None)
     if with_allure or config.getoption("keep_forecast"):

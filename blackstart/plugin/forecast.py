@@ -45,7 +45,9 @@ def _write_forecast(request: pytest.FixtureRequest) -> Iterator[None]:
 def _prepare_forecast(request: pytest.FixtureRequest) -> Callable[[], ExplainedForecast]:
     config, fixture = request.config, request.getfixturevalue
     inventory, facts = fixture("inventory"), fixture("facts")
-    given = boot_inputs(inventory, facts, fixture("host_boots"), fixture("readiness").proxmox)
+    given = boot_inputs(
+        inventory, facts, fixture("host_boot_facts"), fixture("hypervisor_and_bmc_facts").proxmox
+    )
     occasion = ForecastOperation.from_operation(
         parse_act(config.getoption("forecast_of"), inventory)
     )

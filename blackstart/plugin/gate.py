@@ -137,7 +137,7 @@ class DrillGate:
         boot_facts = HostBootFactsCollector(inventory, self.site.runner, only=(host,))()
         values = {
             "inventory": inventory,
-            "looks": {HOSTS: boot_facts},
+            "raw_facts": {HOSTS: boot_facts},
             "host_states": read_baselines(),
         }
         findings = run_critical_checks(values, SERVICE_CHECKS, host)
@@ -155,7 +155,7 @@ class DrillGate:
         inventory = inventory.with_observed_network(completed_network(inventory, states))
         values = {
             "inventory": inventory,
-            "looks": snapshots,
+            "raw_facts": snapshots,
             "host_states": states,
             "cluster_views": observed_views(views),
             "clusters": merge(inventory, views, known, snapshots[FACTS]),

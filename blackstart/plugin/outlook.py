@@ -42,9 +42,8 @@ from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
 from blackstart.plugin.latest_refusal import read_latest_refusals
-from blackstart.plugin.old_fixtures import current_parameters
 from blackstart.plugin.scenarios import FIXTURE as BATCH_FIXTURE
-from blackstart.plugin.targets import lacks_target, target_of
+from blackstart.plugin.targets import lacks_target, parameters_of, target_of
 from blackstart.runtime.redaction import mask_record
 
 DATED_GUARDS = frozenset({"consent", "window"})
@@ -179,7 +178,7 @@ def _expected_plan(
 ) -> tuple[FaultPlan, frozenset[str]]:
     """Return what is known of a drill's plan, and the guards that can decide about that."""
     names = DATED_GUARDS | PERSISTENT_GUARDS | INVENTORY_GUARDS
-    if batch := current_parameters(item).get(BATCH_FIXTURE):
+    if batch := parameters_of(item).get(BATCH_FIXTURE):
         plan = FaultPlan(fault, batch.host, FaultReversibility.REVERSIBLE, (), ())
         plan = plan.with_parameters({RESTORED_GUESTS: [copy.point.guest for copy in batch.copies]})
     elif (recorded := _recorded_plan(inventory, terms)) is not None:

@@ -39,7 +39,7 @@ def _write_preconditions(request: pytest.FixtureRequest) -> Iterator[None]:
     snapshots = None
     with suppress(BlackstartError):  # the checks report it
         snapshots = FactsReadByChecks(
-            inventory, *map(fixture, ("facts", "host_boots", "readiness"))
+            inventory, *map(fixture, ("facts", "host_boot_facts", "hypervisor_and_bmc_facts"))
         )
     read: Callable[..., SiteActivity]
     site = None if engine else fixture("site")

@@ -49,6 +49,24 @@ def fixture_definitions(node: pytest.Item | pytest.Collector, name: str) -> list
         raise _unsupported(str(error)) from error
 
 
+def is_replaced(node: pytest.Item | pytest.Collector, name: str) -> bool:
+    """Return whether the project has a fixture of this name that does not extend blackstart's."""
+    definitions = fixture_definitions(node, name)
+    return any(not each.is_built_in and name not in each.requests for each in definitions)
+
+
+def is_requested_by_drill(metafunc: pytest.Metafunc, name: str) -> bool:
+    """Return whether a drill requests one of blackstart's fixtures, without supplying its value."""
+    test = metafunc.definition
+    if name not in metafunc.fixturenames or test.get_closest_marker("drill") is None:
+        return False
+    for mark in test.iter_markers("parametrize"):
+        names = mark.args[0] if mark.args else mark.kwargs["argnames"]
+        if name in (names.replace(",", " ").split() if isinstance(names, str) else names):
+            return False
+    return not is_replaced(test, name)
+
+
 def matches_keywords(expression: str, keywords: Set[str]) -> bool:
     """Return whether a ``-k`` expression selects a test with these keywords; true if unknown."""
     try:
@@ -58,16 +76,6 @@ def matches_keywords(expression: str, keywords: Set[str]) -> bool:
         return Expression.compile(expression).evaluate(KeywordMatcher(keywords))
     except Exception:  # pytest itself reports an invalid expression, with a private error class
         return True
-
-
-def set_missing_option_defaults(config: pytest.Config) -> None:
-    """Set the defaults of options that were added after the command line was parsed.
-
-    pytest 9 does this itself; pytest 8 does so only for an option with an explicit ``default``.
-    """
-    if pytest.version_tuple < (9,):
-        for name, default in vars(config._parser.parse_known_args([])).items():
-            vars(config.option).setdefault(name, default)
 
 
 def convert_before_shortening(convert: Callable[[str], str]) -> Callable[[], None]:

@@ -11,8 +11,7 @@ import pytest
 
 from blackstart.errors import ScenarioError, Unproven, format_location, scenario_error
 from blackstart.plugin.file_matches import find_other_faults
-from blackstart.plugin.old_fixtures import current_name, name_in_use
-from blackstart.plugin.pytest_private import fixture_definitions
+from blackstart.plugin.pytest_private import fixture_definitions, is_requested_by_drill
 from blackstart.runtime.signals import signals_as_interrupts
 
 if TYPE_CHECKING:
@@ -79,12 +78,11 @@ class ScenarioResultPlugin:
     def _lint_scenario(self, item: pytest.Item, inventory: Inventory) -> None:
         from blackstart.drills.engine import Drill
         from blackstart.drills.engine.scenario_lint import lint_scenario
-        from blackstart.plugin.targets import FIXTURES
+        from blackstart.plugin.targets import FIXTURES, parameters_of
 
         function = getattr(item, "function", None)
-        given = item.callspec.params if hasattr(item, "callspec") else {}
         targets = {
-            name: value for name, value in given.items() if value and current_name(name) in FIXTURES
+            name: value for name, value in parameters_of(item).items() if value and name in FIXTURES
         }
         if isinstance(function, FunctionType):
             others = any(
@@ -164,13 +162,12 @@ NONE = "the inventory declares no `restores:`"
 
 def parametrize_batches(metafunc: pytest.Metafunc) -> None:
     """Generate one drill for each ``RestoreBatch`` that ``blackstart rehearse`` has planned."""
-    fixture = name_in_use(metafunc, FIXTURE)
-    if fixture is None:
+    if not is_requested_by_drill(metafunc, FIXTURE):
         return
     file = metafunc.config.getoption(OPTION)
     if file is None:
         skip = pytest.mark.skip(reason=NOT_PLANNED)
-        metafunc.parametrize(fixture, [pytest.param(None, marks=skip)])
+        metafunc.parametrize(FIXTURE, [pytest.param(None, marks=skip)])
         return
     from blackstart.copies.rehearsal.model import RehearsalPlan
 
@@ -179,7 +176,7 @@ def parametrize_batches(metafunc: pytest.Metafunc) -> None:
         with suppress(OSError):  # the parent also removes it, unless it is killed
             Path(file).unlink()
     ids = [f"{batch.lost or batch.host}-{number}" for number, batch in enumerate(planned.turns, 1)]
-    metafunc.parametrize(fixture, planned.turns, ids=ids)
+    metafunc.parametrize(FIXTURE, planned.turns, ids=ids)
 
 
 def parametrize_restores(metafunc: pytest.Metafunc, inventory: Callable[[], Inventory]) -> None:

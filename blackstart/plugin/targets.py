@@ -2,15 +2,14 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from blackstart.errors import Refusal, format_location, scenario_error
 from blackstart.model.site import hosting
 from blackstart.plugin.consent_hints import want_consent
-from blackstart.plugin.old_fixtures import current_name, current_parameters, name_in_use
-from blackstart.plugin.pytest_private import fixture_definitions
+from blackstart.plugin.pytest_private import fixture_definitions, is_requested_by_drill
 from blackstart.plugin.together import target_parameters
 from blackstart.runtime.shipped import shipped_module_name
 
@@ -176,7 +175,7 @@ def guests_checked(inventory: Inventory, fixtures: Iterable[str]) -> list[str]:
     from blackstart.model.hypervisors.guest_ids import ssh_controlled_hypervisors
 
     running = _running_guests(inventory)
-    if inventory.proxmox is None or {"proxmox", "with_proxmox"}.isdisjoint(fixtures):
+    if inventory.proxmox is None or {"proxmox", "requires_proxmox"}.isdisjoint(fixtures):
         return running
     others = ssh_controlled_hypervisors(inventory)
     return [name for name in running if inventory.guests[name].node not in others]
@@ -243,12 +242,12 @@ def parametrize_drill_targets(
     an unknown ``serving``.
     """
     marker = metafunc.definition.get_closest_marker("drill")
-    wanted = [name for kind in FIXTURES if (name := name_in_use(metafunc, kind))]
+    wanted = [name for name in FIXTURES if is_requested_by_drill(metafunc, name)]
     if marker is None or not wanted:
         return
     (fixture,) = wanted
     targets = _targets_or_skip_reason(
-        metafunc, marker, current_name(fixture), inventory(), consent_assumed=consent_assumed
+        metafunc, marker, fixture, inventory(), consent_assumed=consent_assumed
     )
     if isinstance(targets, str):
         skipped = pytest.param(None, marks=pytest.mark.skip(reason=targets))
@@ -419,15 +418,20 @@ def _simulatable_targets(
     return (names if able == members else []) if whole else able
 
 
+def parameters_of(item: pytest.Item) -> Mapping[str, Any]:
+    """Return the parameters of a test, by name."""
+    return item.callspec.params if hasattr(item, "callspec") else {}
+
+
 def lacks_target(item: pytest.Item) -> bool:
     """Return whether a test is a drill for which no target was found."""
-    values = current_parameters(item)
+    values = parameters_of(item)
     return any(values[name] is None for name in FIXTURES if name in values)
 
 
 def target_of(item: pytest.Item) -> str:
     """Return the host or site that a drill's fixture names, or "" if it has no such fixture."""
-    values = current_parameters(item)
+    values = parameters_of(item)
     target = next((str(values[name]) for name in FIXTURES if values.get(name)), "")
     return target or getattr(values.get(SERVICE_FIXTURE), "host", "")
 
@@ -435,7 +439,7 @@ def target_of(item: pytest.Item) -> str:
 def describe_planned_drill(item: pytest.Item, inventory: Inventory) -> str:
     """Describe a drill's fault, target and consent in one line; return "" for other tests."""
     marker = item.get_closest_marker("drill")
-    values = current_parameters(item)
+    values = parameters_of(item)
     if marker is None or values.get(SERVICE_FIXTURE, "") is None:
         return ""
     target = target_of(item)
@@ -443,31 +447,6 @@ def describe_planned_drill(item: pytest.Item, inventory: Inventory) -> str:
     consent = inventory.may_break(target).get(fault)
     until = f" (consent until {consent.until})" if consent is not None else ""
     return f"  {item.name}: {fault} on {target or 'no target'}{until}"
-
-
-def describe_drills_on_nodes(items: Iterable[pytest.Item], inventory: Inventory) -> list[str]:
-    """List the drills that a node's consent allows, and that used to need a guest.
-
-    The consent may be older than that, and its author may not expect them.
-    """
-    lines = []
-    for item in items:
-        marker = item.get_closest_marker("drill")
-        if marker is None or item.get_closest_marker("skip") or not hasattr(item, "callspec"):
-            continue
-        is_of_nas = marker.kwargs.get("serving") in ("nas", "nfs")
-        if is_of_nas or marker.kwargs.get("fault") == "internet-cut-off":  # always ran on nodes
-            continue
-        target = current_parameters(item).get("target_host")
-        if marker.kwargs.get("named_without_guests"):
-            node = str(item.callspec.params.get("node"))
-            target = None if hosting.has_guests(inventory, node) else node
-        if target in inventory.nodes and marker.kwargs.get("fault") in inventory.may_break(
-            str(target)
-        ):
-            lines.append(describe_planned_drill(item, inventory))
-    heading = "a node's consent allows these drills too; earlier versions ran them only on guests:"
-    return [heading, *lines] if lines else []
 
 
 CHECKED: Mapping[str, tuple[Callable[[Inventory], list[str]], str]] = {
@@ -588,15 +567,12 @@ def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
 
 
 def _target_or_refuse(request: pytest.FixtureRequest) -> str:
-    fixture = current_name(str(request.fixturename))
-    if fixture != request.fixturename and not hasattr(request, "param"):
-        return str(request.getfixturevalue(fixture))  # the test requests both names
     if request.param is None:
         marker = request.node.get_closest_marker("drill")
         fault = marker.kwargs.get("fault", "this fault") if marker is not None else "this fault"
         if marker is not None and "fault" in marker.kwargs:
             _require_known_fault(request, fault)
-        raise Refusal([_missing_consent_message(fixture, fault)])
+        raise Refusal([_missing_consent_message(str(request.fixturename), fault)])
     return str(request.param)
 
 
@@ -621,16 +597,4 @@ def target_host(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def whole_site(request: pytest.FixtureRequest) -> str:
     """Return the site's name, for a fault on all nodes at once; every node must consent to it."""
-    return _target_or_refuse(request)
-
-
-@pytest.fixture
-def willing_guest(request: pytest.FixtureRequest) -> str:
-    """Deprecated; use ``target_guest``."""
-    return _target_or_refuse(request)
-
-
-@pytest.fixture
-def willing_host(request: pytest.FixtureRequest) -> str:
-    """Deprecated; use ``target_host``."""
     return _target_or_refuse(request)

@@ -31,8 +31,8 @@ OVERRIDES = {
 }
 STEPS = {
     "site": "connecting to the site",
-    "looks": "reading hosts and APIs",
-    "host_dues": "reading pending upgrades",
+    "raw_facts": "reading hosts and APIs",
+    "pending_upgrades": "reading pending upgrades",
 }
 """The progress message to show while pytest sets up each of these fixtures."""
 _SHIPPED_CHECKS = PACKAGE / "checks"
@@ -98,7 +98,7 @@ def pytest_fixture_setup(
     finally:
         if step:
             report_step(config, "running checks")
-    if fixturedef.argname == "host_boots" and (file := config.getoption("changed_services")):
+    if fixturedef.argname == "host_boot_facts" and (file := config.getoption("changed_services")):
         _write_changed_services(Path(file), value)
     return value
 

@@ -25,7 +25,8 @@ from blackstart.drivers.time import SystemClock
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import Rejected, TimedOut, Unreachable
 from blackstart.loader.inventory import load
-from blackstart.model.site.inventory import Guest, Inventory, SshAccess
+from blackstart.model.site.inventory import Guest, Inventory
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.practice.rack.standins.pve import pvesh as standin
 from blackstart.practice.rack.standins.pve.shipping import files_to_install
 from tests.support.servers.app_server import served

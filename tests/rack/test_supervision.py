@@ -56,7 +56,7 @@ def test_machines_stop_with_a_killed_controller_and_rack_up_starts_them_again() 
 def test_interrupted_rack_up_is_cleaned_up() -> None:
     rack("down")
     with subprocess.Popen(
-        [sys.executable, "-m", "blackstart.rack", "up"], stderr=subprocess.DEVNULL
+        [sys.executable, "-m", "blackstart", "rack", "up"], stderr=subprocess.DEVNULL
     ) as begun:
         eventually(lambda: bool(list(Path(RUNTIME).glob("*.pid"))), 30)
         begun.kill()

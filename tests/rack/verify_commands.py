@@ -56,7 +56,7 @@ def typed(*words: str, within_s: float = VERIFY_S, at: Path = ROOT, inside: bool
     """
     command = [sys.executable, "-m", "blackstart", *words]
     if inside:
-        command = [sys.executable, "-m", "blackstart.rack", "exec", "--", *command]
+        command = [sys.executable, "-m", "blackstart", "rack", "exec", "--", *command]
     environment = {name: text for name, text in os.environ.items() if name not in COLOURING}
     began = time.monotonic()
     done = subprocess.run(

@@ -28,7 +28,7 @@ TEXT = FILE.read_text()
 def test_inventory_accepts_either_host_or_guest_as_the_key_for_where_a_service_runs(text):
     site = parse(text, "site")
     entries = [site.maas, site.dns.servers["main"], site.dhcp["main"], site.compose["photos"]]
-    assert {(it.host, it.guest) for it in entries} == {("box", "box")}
+    assert {entry.host for entry in entries} == {"box"}
     assert {it.under for it in subjects_of(site)} == {None, "node/box"}
 
 
@@ -61,16 +61,6 @@ def test_service_drills_run_on_a_host_without_guests_and_skipped_drills_say_why(
     assert "test_nas_stops: the inventory declares no NFS mount" in ran.said
     assert "could be injected" not in ran.said
     assert "no Docker Compose project" not in ran.said
-
-
-@pytest.mark.extended
-def test_drill_plan_lists_the_scenarios_whose_faults_a_node_has_opted_in_to(tmp_path):
-    words = ("--simulated", "--plan", f"--inventory={FILE}")
-    ran = run(tmp_path, "blackstart", "drill", *words, "-k", "test_memory_until_oom or full_disk")
-    assert "earlier versions ran them only on guests" in ran.said
-    assert "  test_full_disk_of_a_guest[box]: disk-fill on box (consent until" in ran.said
-    assert "  test_memory_until_oom[box]: memory on box (consent until" in ran.said
-    assert ran.code == 0, ran.said
 
 
 def test_scenario_for_guests_only_is_skipped_when_the_service_runs_directly_on_a_node(tmp_path):

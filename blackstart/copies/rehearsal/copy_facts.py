@@ -210,7 +210,7 @@ def declared_endpoints(inventory: Inventory, guest: str) -> Mapping[str, Declare
     """Return the endpoint of each service, DNS server and DHCP server declared on a guest."""
     found: dict[str, DeclaredEndpoint] = {}
     for name, service in inventory.services.items():
-        if service.guest != guest:
+        if service.host != guest:
             continue
         if service.tcp is not None:
             address, port = endpoint_parts(service.tcp)
@@ -218,9 +218,9 @@ def declared_endpoints(inventory: Inventory, guest: str) -> Mapping[str, Declare
         elif service.http is not None:
             found[f"service/{name}"] = _endpoint_of_url(service.http)
     names = inventory.dns.servers if inventory.dns is not None else {}
-    servers = [(f"dns/{name}", DNS_PORT, it.address, it.guest) for name, it in names.items()]
+    servers = [(f"dns/{name}", DNS_PORT, it.address, it.host) for name, it in names.items()]
     servers += [
-        (f"dhcp/{name}", DHCP_PORT, it.address, it.guest) for name, it in inventory.dhcp.items()
+        (f"dhcp/{name}", DHCP_PORT, it.address, it.host) for name, it in inventory.dhcp.items()
     ]
     return found | {
         name: DeclaredEndpoint(address=str(address), port=port, tcp=False)

@@ -73,7 +73,7 @@ class RestoreHealthInvariant:
         elif facts.never_ran:
             (findings.unproven if SAYS_NOTHING.search(error) else findings.failed)(error)
         elif facts.console:
-            projects = (name for name, it in inventory.compose.items() if it.guest == guest)
+            projects = (name for name, it in inventory.compose.items() if it.host == guest)
             unasked = [*declared_ports(inventory, guest), *(f"compose/{it}" for it in projects)]
             return _judge_by_console(findings, facts.console, unasked)
         elif SILENT in error and _is_original_agent_down(evidence, guest):

@@ -21,7 +21,7 @@ _IPV4 = rf"{_BYTE}(?:\.{_BYTE}){{3}}\b"
 def dhcp_server_guests(inventory: Inventory) -> set[str]:
     """Return the guests that run a declared DHCP server."""
     servers = [*inventory.dhcp.values(), *filter(None, [inventory.maas])]
-    return {server.guest for server in servers if server.guest}
+    return {server.host for server in servers if server.host}
 
 
 def with_leases(batch: RestoreBatch, site: SiteDrivers, facts: SiteFacts) -> RestoreBatch:

@@ -94,7 +94,7 @@ class UpgradedGuestInspector:
         self.projects = {
             name: project
             for name, project in self._inventory.compose.items()
-            if project.guest == self._guest
+            if project.host == self._guest
         }
         self.before = GuestInspectionResult()
         self.result: RecoveryAssessment | None = None

@@ -8,7 +8,6 @@ from difflib import get_close_matches
 from types import FunctionType
 from typing import TypeGuard, cast
 
-from blackstart._compat.members import current_keyword
 from blackstart.drills.engine.source import (
     PLAIN,
     Function,
@@ -433,7 +432,6 @@ class FaultBlockLinter:
             self.complete = False
             return
         function = getattr(self.kind, method)
-        keywords = {current_keyword(function, name): value for name, value in keywords.items()}
         try:
             arguments = inspect.signature(function).bind(None, *call.args, **keywords).arguments
         except TypeError as error:

@@ -99,7 +99,7 @@ class NasFault(HostFault):
             f"compose/{name}"
             for name, project in site.inventory.compose.items()
             for mount in mounts.values()
-            if mount.host == project.guest
+            if mount.host == project.host
             and any(
                 f"{place}/".startswith(f"{mount.path}/")
                 for place in (project.directory, project.sentinel or project.directory)

@@ -150,11 +150,3 @@ class HostFault(UndoStepReverter, ABC):
     def apply(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
         """Apply one change. Raises ``Rejected`` if it fails or the dead-man timer has fired."""
         run_guarded(site, plan, change.command(), change.kind)
-
-    make = apply
-    """An alias of ``apply`` that existing subclasses may call or override."""
-
-    def __init_subclass__(cls) -> None:
-        super().__init_subclass__()
-        if "make" in vars(cls) and "apply" not in vars(cls):
-            cls.apply = cls.make  # type: ignore[method-assign]

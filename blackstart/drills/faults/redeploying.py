@@ -259,7 +259,7 @@ def plan_redeployment(
     again, definition = _read_definition(site, name, again)
     _require_same_definition(name, again, containers, definition)
     _require_same_images(site, name, again, containers, definition.get("services") or {})
-    require_no_data_in_containers(site, declared.guest, name, containers)
+    require_no_data_in_containers(site, declared.host, name, containers)
     return again
 
 
@@ -268,7 +268,7 @@ def _find_project_containers(
 ) -> tuple[InspectedContainer, ...]:
     """Return the containers of the one project in the directory that runs the declared services."""
     question = list_containers_command(declared.directory)
-    asked = run_on_guest(site, declared.guest, question, f"which containers belong to {name}")
+    asked = run_on_guest(site, declared.host, question, f"which containers belong to {name}")
     real, *lines = asked.splitlines()
     projects: dict[str, list[InspectedContainer]] = {}
     for item in map(parse_container, lines):
@@ -286,13 +286,13 @@ def _find_project_containers(
     if not fitting:
         wanted = ", ".join(declared.services)
         raise Rejected(
-            f"{declared.guest}: the project {name} is not running: no Compose project "
+            f"{declared.host}: the project {name} is not running: no Compose project "
             f"in {declared.directory} "
             f"has a running container for each of the services {wanted}"
         )
     if len(fitting) > 1 and name not in fitting:
         raise Rejected(
-            f"{declared.guest}: {name} is ambiguous, because {declared.directory} has the Compose "
+            f"{declared.host}: {name} is ambiguous, because {declared.directory} has the Compose "
             f"projects {', '.join(sorted(fitting))}; use the project's exact name under `compose:`"
         )
     return tuple(fitting.get(name) or next(iter(fitting.values())))
@@ -312,7 +312,7 @@ def _redeploy_from_labels(
     services = dict.fromkeys(item.service for item in containers if item.running)
     try:
         return RedeployComposeProjectStep(
-            guest=declared.guest,
+            guest=declared.host,
             directory=directory,
             services=tuple(sorted(services)),
             project=first.label("project"),
@@ -322,7 +322,7 @@ def _redeploy_from_labels(
     except ValidationError as error:
         wrong = ", ".join(str(item["loc"][0]) for item in error.errors())
         raise Rejected(
-            f"{declared.guest}: the deployment of {name} cannot be repeated (unusable "
+            f"{declared.host}: the deployment of {name} cannot be repeated (unusable "
             f"settings: {wrong}); "
             "deploy it from Compose files"
         ) from error

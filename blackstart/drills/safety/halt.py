@@ -6,21 +6,33 @@ halted through ``host_lease``.
 """
 
 import json
+import os
 from datetime import UTC, datetime
 from pathlib import Path
 
 from blackstart.drills.safety.state_directory import (
-    earlier_directories,
+    machine_directory,
     read_shared,
     unwritable_state_message,
     user_at_host,
     write_shared,
 )
 from blackstart.errors import UsageError
+from blackstart.runtime.permissions import sudo_caller
 
 
 def _halt_file(leases: Path, site: str) -> Path:
     return leases / f"{site}.halted"
+
+
+def _stored_halt_files(leases: Path, site: str) -> list[Path]:
+    """Return the site's halt file, and those that 0.1.0 left in a home directory."""
+    states = [os.environ.get("XDG_STATE_HOME") or "~/.local/state"]
+    if caller := sudo_caller():
+        states.append(f"~{caller.name}/.local/state")
+    homes = (os.path.expanduser(f"{state}/blackstart/leases") for state in states)  # noqa: PTH111 - never raises
+    earlier = (_halt_file(Path(home), site) for home in homes if leases == machine_directory())
+    return [_halt_file(leases, site), *filter(os.path.lexists, earlier)]
 
 
 def halt(leases: Path, site: str, why: str) -> None:
@@ -42,8 +54,7 @@ def halt(leases: Path, site: str, why: str) -> None:
 def resume(leases: Path, site: str) -> bool:
     """Allow drills again, and return whether they were halted. Raises ``UsageError`` on failure."""
     found = False
-    for directory in (leases, *earlier_directories(leases)):
-        path = _halt_file(directory, site)
+    for path in _stored_halt_files(leases, site):
         try:
             path.unlink()
             found = True
@@ -62,11 +73,7 @@ def halt_reason(leases: Path, site: str) -> str | None:
 
     An unreadable halt file counts as a halt.
     """
-    said = (
-        _describe_halt_file(_halt_file(directory, site))
-        for directory in (leases, *earlier_directories(leases))
-    )
-    return next((text for text in said if text is not None), None)
+    return next(filter(None, map(_describe_halt_file, _stored_halt_files(leases, site))), None)
 
 
 def format_halt(user: str, since: str, reason: str) -> str:

@@ -17,7 +17,6 @@ from pathlib import Path
 
 from blackstart.drills.safety.state_directory import (
     create_shared_directory,
-    earlier_directories,
     machine_directory,
     open_shared,
     read_shared,
@@ -27,9 +26,6 @@ from blackstart.drills.safety.state_directory import (
 from blackstart.drivers.base import Clock
 from blackstart.errors import Refusal, UsageError
 from blackstart.runtime.invocation import blackstart_command
-
-lease_directory = machine_directory
-"""Return the directory that holds this machine's site locks."""
 
 
 @contextmanager
@@ -44,9 +40,6 @@ def hold_site_lock(
     stop = stop or blackstart_command("halt")
     with ExitStack() as held:
         file = _acquire_lock(held, directory / f"{site}.json", stop)
-        for older in earlier_directories(directory):
-            if (older / f"{site}.json").exists():  # an earlier version may be running
-                _acquire_lock(held, older / f"{site}.json", stop)
         holder = {"who": user_at_host(), "pid": os.getpid(), "since": clock.wall(), "why": why}
         _write_holder(file, json.dumps(holder))
         try:

@@ -17,7 +17,6 @@ from pathlib import Path
 from blackstart.errors import UsageError
 from blackstart.runtime.permissions import (
     chown_to_sudo_caller,
-    sudo_caller,
     sync_directory,
     user_name,
 )
@@ -43,25 +42,6 @@ def _resolve_directory(given: str) -> Path:
     if not Path(given).is_absolute():
         raise UsageError(f"{VARIABLE}={given} is not an absolute path; it must start with /")
     return Path(given).resolve()
-
-
-def earlier_directories(directory: Path) -> tuple[Path, ...]:
-    """Return the per-user state directories of older versions, for this user and the sudo caller.
-
-    The result is empty unless ``directory`` is the machine's state directory. Inaccessible
-    directories are omitted, because they belong to another user (su(1) keeps HOME).
-    """
-    if directory != machine_directory():
-        return ()
-    states = [os.environ.get("XDG_STATE_HOME") or "~/.local/state"]
-    who = sudo_caller()
-    if who is not None:
-        states.append(f"~{who.name}/.local/state")
-    found: list[Path] = []
-    for state in dict.fromkeys(states):
-        with suppress(RuntimeError):  # a user without a home
-            found.append(Path(state).expanduser() / "blackstart" / "leases")
-    return tuple(path for path in found if os.access(path, os.R_OK | os.X_OK))
 
 
 def create_shared_directory(directory: Path) -> None:

@@ -10,8 +10,6 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
 
 from pydantic import BaseModel, ConfigDict
 
-from blackstart.model.values.observed import DEFERRED
-
 if TYPE_CHECKING:
     from blackstart.model.site.inventory import Inventory
 
@@ -22,7 +20,7 @@ PATIENCE_S = 20
 class HostCommandStep(BaseModel):
     """Base of every change and undo action: strict, immutable, and safe in a shell command."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=DEFERRED)
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     kind: str
     """The step's name in journals."""

@@ -7,10 +7,7 @@ from blackstart.model.values.observed import Record
 Routing = Literal["off", "written", "by hand"]
 
 SETTINGS = ("sysctl", "address", "route", "nat", "card", "rule", "selinux")
-"""The possible values of ``UnsavedSetting.kind``. ``nat`` repeats a part of ``unsaved_rules``.
-
-Users' copies of released checks look up a fix by kind, so no kind may be added.
-"""
+"""The possible values of ``UnsavedSetting.kind``. ``nat`` repeats a part of ``unsaved_rules``."""
 
 
 class IscsiSession(Record):

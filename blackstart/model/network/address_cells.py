@@ -88,8 +88,8 @@ def _is_additional_address(address: str, machine: MachineNic, kept: Collection[s
 
 def non_maas_dhcp_servers(inventory: Inventory) -> tuple[str, ...]:
     """Return the machines that run declared DHCP servers, except the one that runs MAAS."""
-    maas = inventory.maas.guest if inventory.maas is not None else None
-    found = dict.fromkeys(server.guest for server in inventory.dhcp.values())
+    maas = inventory.maas.host if inventory.maas is not None else None
+    found = dict.fromkeys(server.host for server in inventory.dhcp.values())
     return tuple(name for name in found if name is not None and name != maas)
 
 
@@ -109,13 +109,13 @@ def dhcp_server_cells(
             yield from _lease_cells(facts.dhcp[other], facts, name, machine, f"on {other}")
     if inventory.maas is None:
         return
-    if inventory.maas.guest is None or inventory.maas.guest not in facts.dhcp:
-        why = NOT_READ if inventory.maas.guest else NO_HOME
+    if inventory.maas.host is None or inventory.maas.host not in facts.dhcp:
+        why = NOT_READ if inventory.maas.host else NO_HOME
         unasked = Observed[Any](source="dhcpd", error=why)
         yield unread_cell("host entry", unasked, "dhcpd")
         yield unread_cell("leased", unasked, "dhcpd")
         return
-    server = facts.dhcp[inventory.maas.guest]
+    server = facts.dhcp[inventory.maas.host]
     dhcp = settings is not None and settings.mode == "dhcp"
     linked = () if dhcp else _maas_addresses_of_nic(facts, machine)
     yield from _host_entry_cells(

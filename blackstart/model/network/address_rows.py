@@ -262,8 +262,8 @@ def address_book(inventory: Inventory, facts: SiteFacts) -> IpAddressTable:
     ranges = tuple(_dynamic_ranges(sources)) if sources else ()
     holders = tuple(_orphaned_records(sources, rows, others, ranges)) if sources else ()
     served = tuple(_dhcp_servers_by_network(sources)) if sources else ()
-    serving = [server.guest for server in inventory.dhcp.values()]
-    serving += [inventory.maas.guest] if inventory.maas is not None else []
+    serving = [server.host for server in inventory.dhcp.values()]
+    serving += [inventory.maas.host] if inventory.maas is not None else []
     return IpAddressTable(
         site=inventory.site,
         maas=sources is not None,
@@ -329,8 +329,8 @@ def _gather_dhcp_sources(inventory: Inventory, facts: SiteFacts) -> _DhcpAndMaas
     """Gather the DHCP and MAAS facts; return ``None`` if the inventory declares no MAAS."""
     if inventory.maas is None:
         return None
-    unseen = unknown_record(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.guest else NO_HOME)
-    server = facts.dhcp.get(inventory.maas.guest, unseen) if inventory.maas.guest else unseen
+    unseen = unknown_record(DhcpFacts, "dhcpd", NOT_READ if inventory.maas.host else NO_HOME)
+    server = facts.dhcp.get(inventory.maas.host, unseen) if inventory.maas.host else unseen
     maas = facts.maas or unknown_record(MaasFacts, "MAAS", NOT_READ)
     return _DhcpAndMaasFacts(inventory, server, maas, facts.taken_at)
 
@@ -466,7 +466,7 @@ def _dhcp_servers_by_network(sources: _DhcpAndMaasFacts) -> Iterator[DhcpServedN
             yield DhcpServedNetwork(network=subnet.cidr, servers=racks, source=source)
     seen = sources.server.failover_partners
     partners = sources.items("served", seen)
-    guest = sources.inventory.maas.guest if sources.inventory.maas else None
+    guest = sources.inventory.maas.host if sources.inventory.maas else None
     if seen.value is None or guest is None:
         return
     states = sources.server.failover

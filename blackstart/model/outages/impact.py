@@ -124,7 +124,7 @@ def _names_hosted_on(hosts: set[str], inventory: Inventory) -> Iterator[str]:
         *(inventory.services, inventory.compose, inventory.certificates),
         *(servers, inventory.dhcp),
     ):
-        yield from (name for name, part in carried.items() if part.guest in hosts)
+        yield from (name for name, part in carried.items() if part.host in hosts)
     machines = inventory.guests | inventory.nodes
     addresses = {str(machine.address) for name, machine in machines.items() if name in hosts}
     for server in inventory.k3s.servers if inventory.k3s else ():

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 from blackstart.model.faults.table import kind_of
 
 if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Consent, HostService, Inventory, NameServer
+    from blackstart.model.site.consent_entry import Consent
+    from blackstart.model.site.inventory import HostService, Inventory, NameServer
 
 
 def running_hosts(inventory: Inventory) -> list[str]:

@@ -27,7 +27,7 @@ from blackstart.model.hypervisors.libvirt_guests import LibvirtUri
 from blackstart.model.network.site_network import NOTHING_OBSERVED, SiteNetwork
 from blackstart.model.site.canaries import Canary
 from blackstart.model.site.compare_options import Comparing
-from blackstart.model.site.consent_entry import Consent as Consent  # noqa: PLC0414 - public here
+from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.custom_restores import OwnRestore
 from blackstart.model.site.monitors import Monitors
 from blackstart.model.site.out_of_band import Ipmi, Redfish
@@ -55,7 +55,7 @@ from blackstart.model.site.sections import (
     endpoint,
     hostname,
 )
-from blackstart.model.site.ssh_access import SshAccess as SshAccess  # noqa: PLC0414 - public here
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.durations import Budget, Duration, duration_range_validator
 
 # --- Where services run.
@@ -74,7 +74,7 @@ class Hosted(InventorySection):
 
     @property
     def guest(self) -> str | None:
-        """The earlier name of ``host``; it can be a node."""
+        """The same as ``host``, like the inventory key ``guest``."""
         return self.host
 
 
@@ -435,11 +435,6 @@ class ComposeProject(InventorySection):
     sentinel: str | None = None
     """A file that never changes, in a bind-mounted volume below ``directory``. If its content
     differs after a drill, data was lost. Without it, only the containers are compared."""
-
-    @property
-    def guest(self) -> str:
-        """The earlier name of ``host``; it can be a node."""
-        return self.host
 
 
 class Service(Hosted):

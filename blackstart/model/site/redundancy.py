@@ -1,11 +1,11 @@
 """The redundancy that an inventory declares: what backs up what, and how much must stay up."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
 from blackstart.model.outages.subjects import guest_hosting_subject, subject
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import Cluster, ClusterMember, ClusterMemberHealth
-from blackstart.model.values.observed import Observed, Record
+from blackstart.model.values.observed import Observed
 
 GROUP = "group"
 """The ``kind`` of the cluster of a declared group."""
@@ -87,30 +87,3 @@ def service_by_critical_guest(inventory: Inventory) -> dict[str, str]:
             if guest is not None:
                 found[guest] = name
     return found
-
-
-class RedundantGuestGroup(Record):
-    """A cluster of guests in the form that custom checks of earlier versions use."""
-
-    members: tuple[str, ...]
-    needed: int = 1
-
-    @property
-    def hosts(self) -> tuple[str, ...]:
-        """The guests, as in ``Cluster``."""
-        return self.members
-
-    def works_with(self, hosts: Collection[str]) -> bool:
-        """Delegate to ``Cluster``, so that the boot graph accepts either."""
-        return _cluster_of_guests("", self.members, self.needed).works_with(hosts)
-
-
-def groups(
-    inventory: Inventory, etcd: Observed[tuple[str, ...]] | None = None
-) -> dict[str, RedundantGuestGroup]:
-    """Return ``declared_guest_clusters`` in the form that custom checks of earlier versions use."""
-    clusters = declared_guest_clusters(inventory, etcd).items()
-    return {
-        name: RedundantGuestGroup(members=cluster.hosts, needed=cluster.needed)
-        for name, cluster in clusters
-    }

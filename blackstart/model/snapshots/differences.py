@@ -438,7 +438,7 @@ def describe_uncompared_facts(
 def _paths_missing_from_facts(inventory: Inventory, facts: SiteFacts) -> Iterator[str]:
     dns = inventory.dns
     asked = [f"{server}/{name}" for server in dns.servers for name in dns.names] if dns else []
-    served = inventory.maas.guest if inventory.maas is not None else None
+    served = inventory.maas.host if inventory.maas is not None else None
     wanted: tuple[tuple[str, Iterable[str], Iterable[str]], ...] = (
         ("hosts", inventory.nodes, facts.hosts),
         ("guests", inventory.guests, facts.guests),

@@ -3,30 +3,21 @@
 Nothing may be concluded from a fact without a value.
 """
 
-import re
 from collections.abc import Callable
 from enum import StrEnum
 from functools import wraps
 from operator import is_, not_
 from typing import Any
 
-from pydantic import VERSION, BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field
 
 from blackstart.model.results.cause import FindingRootCause
 
-DEFERRED = tuple(map(int, re.findall(r"\d+", VERSION)[:3])) >= (2, 14, 4)
-"""Whether records build their schema on first use, which saves a quarter of a second.
 
-Older pydantic releases do that without a lock, and cannot serialise a record that is not built yet.
-"""
-
-
-# Modules that define many fields omit ``from __future__ import annotations``, because pydantic
-# would compile and evaluate the text of each annotation during the import.
 class Record(BaseModel):
     """Base of every fact record: strict and immutable."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=DEFERRED)
+    model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
 
 def stored_keys(**keys: str) -> ConfigDict:

@@ -43,10 +43,10 @@ def collect_compose_project(
     """Read a Compose project's facts within ``timeout_s`` seconds. Never raises ``DriverError``."""
     arguments = (project.directory, project.sentinel or "")
     try:
-        answers = run(runner, project.guest, SECTIONS, arguments=arguments, timeout_s=timeout_s)
+        answers = run(runner, project.host, SECTIONS, arguments=arguments, timeout_s=timeout_s)
     except DriverError as error:
-        return unknown_record(ComposeFacts, f"ssh {project.guest}", error)
-    source = f"ssh {project.guest}:"
+        return unknown_record(ComposeFacts, f"ssh {project.host}", error)
+    source = f"ssh {project.host}:"
     return ComposeFacts(
         containers=observe(
             f"{source} docker inspect, project {project.directory}",

@@ -185,7 +185,7 @@ class SiteFactsCollector:
                 (self._deferred_ssh_read(collect_host_state, name), partial(unreadable_host, name)),
             )
         for name, project in inventory.compose.items():
-            failed = partial(unknown_record, ComposeFacts, f"ssh {project.guest}")
+            failed = partial(unknown_record, ComposeFacts, f"ssh {project.host}")
             yield (
                 "compose",
                 name,
@@ -197,11 +197,11 @@ class SiteFactsCollector:
                 name,
                 (partial(self._query_dns_server, name), partial(skipped_queries, inventory, name)),
             )
-        if inventory.maas is not None and (guest := inventory.maas.guest) is not None:
+        if inventory.maas is not None and (guest := inventory.maas.host) is not None:
             yield "maas dhcp", guest, (partial(self._read_maas_dhcp, guest), _dhcp_fallback(guest))
         for name in non_maas_dhcp_servers(inventory):
             if inventory.ssh_of(name) is not None:
-                addresses = [str(it.address) for it in inventory.dhcp.values() if it.guest == name]
+                addresses = [str(it.address) for it in inventory.dhcp.values() if it.host == name]
                 read = self._deferred_ssh_read(collect_dhcp_servers, name, addresses=addresses)
                 yield "dhcp", name, (read, _dhcp_fallback(name))
         for name, certificate in inventory.certificates.items():

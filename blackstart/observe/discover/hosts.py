@@ -17,7 +17,8 @@ from blackstart.model.hosts.survey import Domains, HostDiscoveryFacts, Kind
 from blackstart.model.hypervisors.guest_tools import HYPERVISORS, HypervisorKind
 from blackstart.model.hypervisors.libvirt_guests import TRUENAS_URI
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
-from blackstart.model.site.inventory import HostService, SshAccess
+from blackstart.model.site.inventory import HostService
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.ip_addresses import family
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.local_machine import local_machine_id

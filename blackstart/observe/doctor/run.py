@@ -27,7 +27,8 @@ from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.reachability import ConnectivityResult, ConnectivityState
-from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.site.without_ssh import is_nas_without_login, ssh_none_hint
 from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.observe.collect.login import inspect_login

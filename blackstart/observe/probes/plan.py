@@ -23,7 +23,8 @@ from blackstart.model.outages.subjects import (
     mounts_to_probe,
     subject,
 )
-from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.observe.probes import icmp, jump, maas

@@ -1,4 +1,4 @@
-"""Entry point for ``python -m blackstart.rack``, which runs only the rack's commands."""
+"""Entry point for ``python -m blackstart.practice.rack``, which runs only the rack's commands."""
 
 from blackstart.practice.rack.cli import rack
 

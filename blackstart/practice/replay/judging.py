@@ -96,7 +96,7 @@ def _direct_dependencies(inventory: Inventory, name: str) -> list[str]:
         *(inventory.services, inventory.compose, inventory.certificates),
         *(servers, inventory.dhcp),
     ):
-        found += [served[name].guest] if name in served else []
+        found += [served[name].host] if name in served else []
     if name == CLUSTER and inventory.k3s is not None:
         found += inventory.k3s.servers
     return [item for item in found if item is not None]

@@ -32,7 +32,7 @@ def run_docker_command(world: SimulatedSiteState, host: str, line: str) -> Comma
         asked = project_commands(name, project).get(line)
         if asked is not None:
             return (
-                _run_project_command(world, host, name, asked) if project.guest == host else MISSING
+                _run_project_command(world, host, name, asked) if project.host == host else MISSING
             )
     return None
 
@@ -77,7 +77,7 @@ def project_commands(name: str, project: ComposeProject) -> Mapping[str, str]:
 
 def _redeploy_action(name: str, project: ComposeProject) -> RedeployComposeProjectStep:
     return RedeployComposeProjectStep(
-        guest=project.guest,
+        guest=project.host,
         directory=project.directory,
         services=tuple(sorted(project.services)),
         project=re.sub("[^a-z0-9_-]", "-", name.lower()),

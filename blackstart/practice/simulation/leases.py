@@ -20,9 +20,9 @@ class SimulatedDhcpLeases:
 
     @classmethod
     def from_inventory(cls, inventory: Inventory, now: float) -> SimulatedDhcpLeases:
-        named = {it.guest for it in inventory.dns.servers.values()} if inventory.dns else set()
-        serving = {it.guest for it in inventory.dhcp.values() if it.guest is not None}
-        static = named | serving | ({inventory.maas.guest} if inventory.maas else set())
+        named = {it.host for it in inventory.dns.servers.values()} if inventory.dns else set()
+        serving = {it.host for it in inventory.dhcp.values() if it.host is not None}
+        static = named | serving | ({inventory.maas.host} if inventory.maas else set())
         clients = [
             name
             for name, guest in inventory.guests.items()

@@ -300,9 +300,9 @@ def _dns_answers(world: SimulatedSiteState) -> dict[str, Observed[tuple[str, ...
 
 def _compose_facts(world: SimulatedSiteState, name: str) -> ComposeFacts:
     project = world.inventory.compose[name]
-    if not world.reachable(project.guest):
+    if not world.reachable(project.host):
         return unknown_record(ComposeFacts, "simulation", "no response")
-    host = world.hosts[project.guest]
+    host = world.hosts[project.host]
     runs = host.active("docker.service") and project.directory not in host.wiped
     containers = tuple(
         ComposeContainer(
@@ -384,7 +384,7 @@ def _maas_facts(world: SimulatedSiteState) -> MaasFacts | None:
 def _dhcp_facts_by_host(world: SimulatedSiteState) -> dict[str, DhcpFacts]:
     """Return each DHCP server's facts; leases are simulated only for nodes that have moved."""
     inventory = world.inventory
-    guest = inventory.maas.guest if inventory.maas is not None else None
+    guest = inventory.maas.host if inventory.maas is not None else None
     others = (
         name for name in non_maas_dhcp_servers(inventory) if inventory.ssh_of(name) is not None
     )

@@ -165,7 +165,7 @@ class SimulatedSiteState:
         }
         self.hosts = {name: self._create_host(name) for name in (*self.nodes, *self.guests)}
         self.leases = SimulatedDhcpLeases.from_inventory(inventory, BEGAN_AT)
-        self.image_import = SimulatedImageImport(inventory.maas.guest if inventory.maas else None)
+        self.image_import = SimulatedImageImport(inventory.maas.host if inventory.maas else None)
         self.outage: PowerOutageProtocol | None = None
         """The latest outage that the simulated UPS was told to play."""
         self.commands: list[tuple[str, str]] = []
@@ -299,7 +299,7 @@ class SimulatedSiteState:
             return False
         if kind in ("dns", "dhcp", "maas"):
             return host.active(*SERVING[kind])
-        projects = [it for it in self.inventory.compose.values() if it.guest == name]
+        projects = [it for it in self.inventory.compose.values() if it.host == name]
         lost = any(project.directory in host.wiped for project in projects)
         return not lost and (not projects or host.active(*SERVING["compose"]))
 

@@ -20,12 +20,12 @@ def add_services(builder: BootGraphBuilder) -> None:
     inventory = builder.given.inventory
     for name, server in (inventory.dns.servers if inventory.dns else {}).items():
         placement = _find_placement(
-            builder, f"inventory: dns.servers.{name}", server.guest, str(server.address)
+            builder, f"inventory: dns.servers.{name}", server.host, str(server.address)
         )
         _add_service(builder, BootGraphPartKind.DNS, name, placement)
     for name, dhcp in inventory.dhcp.items():
         placement = _find_placement(
-            builder, f"inventory: dhcp.{name}", dhcp.guest, str(dhcp.address)
+            builder, f"inventory: dhcp.{name}", dhcp.host, str(dhcp.address)
         )
         _add_service(builder, BootGraphPartKind.DHCP, name, placement)
     for part, key in dhcp_servers(builder).items():
@@ -35,11 +35,11 @@ def add_services(builder: BootGraphBuilder) -> None:
                 builder, BootGraphPartKind.DHCP, name, _find_placement(builder, key, name, "")
             )
     for name, project in inventory.compose.items():
-        placement = _find_placement(builder, f"inventory: compose.{name}", project.guest, "")
+        placement = _find_placement(builder, f"inventory: compose.{name}", project.host, "")
         _add_service(builder, BootGraphPartKind.COMPOSE, name, placement)
     for name, service in inventory.services.items():
         placement = _find_placement(
-            builder, f"inventory: services.{name}", service.guest, _service_address(service)
+            builder, f"inventory: services.{name}", service.host, _service_address(service)
         )
         _add_service(builder, BootGraphPartKind.SERVICE, name, placement)
 

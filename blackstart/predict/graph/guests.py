@@ -224,8 +224,8 @@ def dhcp_servers(builder: BootGraphBuilder) -> dict[str, str]:
     """Return the part id of each declared DHCP server, with its inventory key."""
     inventory = builder.given.inventory
     found = {subject("dhcp", name): f"inventory: dhcp.{name}" for name in inventory.dhcp}
-    if not found and inventory.maas is not None and inventory.maas.guest is not None:
-        found = {subject("dhcp", inventory.maas.guest): "inventory: maas.guest"}
+    if not found and inventory.maas is not None and inventory.maas.host is not None:
+        found = {subject("dhcp", inventory.maas.host): "inventory: maas.guest"}
     return found
 
 

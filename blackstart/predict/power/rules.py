@@ -19,8 +19,6 @@ from typing import Any, NamedTuple
 from blackstart.model.hosts.power import HOOK_TIMEOUT_S
 from blackstart.model.outages.power_history import PowerEvent
 
-HOOK_LIMIT_S = HOOK_TIMEOUT_S
-"""systemd's default timeout for shutdown hooks; an alias that users' checks import."""
 NO_ANSWER_S = 5.0
 """How long a monitor waits for a server that has stopped responding."""
 IDLE_LOGIN_S = 60.0

@@ -60,7 +60,7 @@ def read_guest_upgrade(site: SiteDrivers, guest: str) -> PendingGuestUpgrade:
         images: list[ContainerImage] = []
         notes = list(upgrade.notes)
         for label, declared in site.inventory.compose.items():
-            if declared.guest == guest:
+            if declared.host == guest:
                 lines = _read_compose_project(runner, guest, declared.directory)
                 project = _ComposeImages.read(label, address, lines)
                 images += project.pending_images(declared.services)

@@ -82,7 +82,7 @@ def _site_services(inventory: Inventory, node: str) -> Iterator[str]:
         "DHCP": [*inventory.dhcp.values()],
     }
     for service, declared in servers.items():
-        hosts = [server.guest or machines.machine_at(str(server.address)) for server in declared]
+        hosts = [server.host or machines.machine_at(str(server.address)) for server in declared]
         places = [host and machines.node_of(host) for host in hosts]
         if node in places:
             yield f"the only {service}" if {*places} == {node} else f"a {service} server"

@@ -12,7 +12,6 @@ from xml.etree.ElementTree import Element, SubElement
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from blackstart.model.values.observed import DEFERRED
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.ui.web import paragraph, table
 
@@ -22,7 +21,7 @@ EXCERPT = 4000
 
 
 class _Annotation(BaseModel):
-    model_config = ConfigDict(defer_build=DEFERRED)
+    model_config = ConfigDict(defer_build=True)
 
 
 class StoredAttachment(_Annotation):

@@ -50,7 +50,6 @@ from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
-from blackstart.model.values.observed import DEFERRED
 from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
 from blackstart.reports.drill.causes import root_causes_first
@@ -76,9 +75,7 @@ FILE_NAME = "summary.json"
 class SummaryRecord(BaseModel):
     """Base of every part of a summary."""
 
-    model_config = ConfigDict(
-        frozen=True, extra="forbid", populate_by_name=True, defer_build=DEFERRED
-    )
+    model_config = ConfigDict(frozen=True, extra="forbid", populate_by_name=True, defer_build=True)
 
 
 class DrillPhase(SummaryRecord):

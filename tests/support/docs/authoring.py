@@ -14,7 +14,6 @@ from typing import get_args
 from pydantic import BaseModel
 
 from blackstart import api
-from blackstart._compat.table import FIXTURES
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.base import DrillEvidence
@@ -174,7 +173,7 @@ def _fixtures(*, drills: bool) -> str:
     rows[scenarios.OWN] = _said(scenarios.parametrize_restores)
     ours = {"drill", "boot_prediction", scenarios.FIXTURE, scenarios.OWN, *targets.FIXTURES}
     ours.add(targets.SERVICE_FIXTURE)
-    public = (name for name in rows if not name.startswith("_") and name not in FIXTURES)
+    public = (name for name in rows if not name.startswith("_"))
     wanted = (name for name in public if (name in ours) is drills or name == "inventory")
     return _table(("fixture", "value"), ((f"`{name}`", rows[name]) for name in wanted))
 
@@ -194,7 +193,7 @@ def _drill() -> str:
     for name, value in vars(Drill).items():
         if isinstance(value, FunctionType):
             rows[name] = (_signed(value, f"drill.{name}"), _said(value))
-        elif type(value) is property:  # not an old name
+        elif type(value) is property:
             rows[name] = (f"`drill.{name}`", _said(value))
     rows |= {name: (f"`drill.{name}`", said) for name, _, said in _documented(Drill)}
     public = (name for name in rows if name[0] != "_" and name not in INTERNAL)

@@ -7,7 +7,6 @@ from functools import cache
 from importlib import import_module
 
 from blackstart import helpers
-from blackstart._compat.table import NAMES
 
 HELPERS = [f"{helpers.__name__}.{module.name}" for module in pkgutil.iter_modules(helpers.__path__)]
 MODULES = ["blackstart", "blackstart.checking", "blackstart.facts", *HELPERS]
@@ -15,10 +14,10 @@ MODULES = ["blackstart", "blackstart.checking", "blackstart.facts", *HELPERS]
 
 @cache
 def exported_names(path: str) -> list[str]:
-    """Return the current public names of a public module."""
+    """Return the public names of a public module."""
     module = import_module("blackstart.api" if path == "blackstart" else path)
     if "__all__" in vars(module):
-        return [name for name in module.__all__ if name not in NAMES.get(module.__name__, ())]
+        return list(module.__all__)
     names = ["BootFactsByHost"]
     for node in ast.parse(inspect.getsource(module)).body:
         if isinstance(node, ast.ImportFrom):

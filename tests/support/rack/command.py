@@ -26,7 +26,7 @@ def rack(
 ) -> subprocess.CompletedProcess[str]:
     """Run ``blackstart rack WORDS``; ``timeout`` in seconds of a rack of usual speed."""
     done = subprocess.run(
-        [sys.executable, "-m", "blackstart.rack", *words],
+        [sys.executable, "-m", "blackstart", "rack", *words],
         capture_output=True,
         text=True,
         timeout=timeout * slowness(),

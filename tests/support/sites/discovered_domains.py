@@ -6,7 +6,7 @@ from pathlib import Path
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.model.hosts.survey import Domains
-from blackstart.model.site.inventory import SshAccess
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.document import render_hosts_inventory
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts

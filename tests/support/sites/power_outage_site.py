@@ -18,7 +18,8 @@ from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import PowerControl
-from blackstart.model.site.inventory import Consent, Inventory
+from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures
 from blackstart.practice.simulation.world import SimulatedSiteState

@@ -28,11 +28,11 @@ def facts():
     return SiteFacts.model_validate_json({facts!r})
 
 @pytest.fixture(scope="session")
-def host_boots():
+def host_boot_facts():
     return {{}}
 
 @pytest.fixture(scope="session")
-def readiness():
+def hypervisor_and_bmc_facts():
     return HypervisorAndBmcFacts.model_validate_json({readiness!r})
 """
 

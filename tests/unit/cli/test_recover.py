@@ -21,7 +21,7 @@ from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.journal import DrillJournal, read
 from blackstart.drills.safety.open_drills import register_open_drill
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.site_lock import lease_directory
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.practice.simulation.snapshot import observed, unavailable
 from blackstart.practice.simulation.world import SimulatedSiteState
@@ -161,7 +161,7 @@ def test_recover_without_an_inventory_prints_the_command_for_the_site_with_a_lef
     here, world, monkeypatch, words
 ):
     path = left_open(here, world, inventory=str(here / "lab.yaml"))
-    register_open_drill(lease_directory(), "lab", path, ())
+    register_open_drill(machine_directory(), "lab", path, ())
     (here / "another place").mkdir()
     monkeypatch.chdir(here / "another place")
     monkeypatch.setattr("blackstart.practice.rack.location.RackAccessLocation.is_up", False)
@@ -210,7 +210,7 @@ def test_recover_finds_an_unfinished_drill_from_any_working_directory(
 ) -> None:
     """pytest writes below its rootdir, and a person types this anywhere."""
     path = left_open(here, world)
-    register_open_drill(lease_directory(), "lab", path, [])
+    register_open_drill(machine_directory(), "lab", path, [])
     elsewhere = here / "elsewhere"
     elsewhere.mkdir()
     (elsewhere / "lab.yaml").write_text((here / "lab.yaml").read_text())

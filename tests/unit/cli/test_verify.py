@@ -128,7 +128,7 @@ from blackstart.model.hosts.services import ServiceWithChangedFiles
 from blackstart.model.values.observed import Observed, unknown_record
 
 @pytest.fixture(scope="session")
-def host_boots():
+def host_boot_facts():
     facts = unknown_record(HostBootFacts, "ssh", "denied")
     web = ServiceWithChangedFiles(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
     changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})

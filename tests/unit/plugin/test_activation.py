@@ -20,10 +20,10 @@ def node(): return "mine"
 @pytest.fixture
 def guest(): return "mine"
 @pytest.fixture
-def host_dues(): return "mine"
+def pending_upgrades(): return "mine"
 
 @pytest.mark.drill
-def test_drill(node, host_dues): print(node, signal.getsignal(signal.SIGTERM))
+def test_drill(node, pending_upgrades): print(node, signal.getsignal(signal.SIGTERM))
 @pytest.mark.check
 def test_check(guest): assert guest == "other"
 @pytest.mark.check

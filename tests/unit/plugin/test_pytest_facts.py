@@ -30,7 +30,7 @@ def looked(site: SiteDrivers) -> Any:
         config=SimpleNamespace(getoption={"engine": None}.get, stash=pytest.Stash()),
         getfixturevalue={"site": site}.get,
     )
-    return fixture("looks", asked, site.inventory)
+    return fixture("raw_facts", asked, site.inventory)
 
 
 def simulated() -> SiteDrivers:
@@ -52,7 +52,7 @@ def test_both_are_looked_at_side_by_side() -> None:
 
     looks = looked(replace(site, facts=facts, readiness=ready))
     assert fixture("facts", looks) == snapshot
-    assert fixture("readiness", looks) == well.readiness()
+    assert fixture("hypervisor_and_bmc_facts", looks) == well.readiness()
 
 
 def test_one_that_fails_leaves_the_other() -> None:
@@ -62,7 +62,7 @@ def test_one_that_fails_leaves_the_other() -> None:
     looks = looked(replace(simulated(), readiness=late))
     assert fixture("facts", looks).hosts
     with pytest.raises(Unproven, match="no answer within 42 s"):
-        fixture("readiness", looks)
+        fixture("hypervisor_and_bmc_facts", looks)
 
 
 def test_a_site_that_could_not_be_looked_at_is_unproven() -> None:
@@ -72,7 +72,7 @@ def test_a_site_that_could_not_be_looked_at_is_unproven() -> None:
 
 def test_a_site_that_nobody_asks_is_unproven_and_one_without_the_api_is_skipped() -> None:
     looks = looked(replace(simulated(), readiness=None))
-    nothing = fixture("readiness", looks)
+    nothing = fixture("hypervisor_and_bmc_facts", looks)
     with pytest.raises(Unproven, match="the Proxmox VE API was not queried"):
         fixture("proxmox", nothing, well.inventory())
     with pytest.raises(pytest.skip.Exception, match="declares no Proxmox VE"):

@@ -1,20 +1,19 @@
-"""Users copy the built-in checks and scenarios, so those use only the current public API."""
+"""Users start from the built-in scenarios and the examples, so those use only the public API."""
 
 import ast
 import re
 
 import pytest
 
-from blackstart._compat.table import FIXTURES
 from tests.support.docs.public_api import HELPERS, MODULES, exported_names
 from tests.support.paths import ROOT
 
-FOLDERS = ("checks", "scenarios", "blackstart/cli/starter")
+FOLDERS = ("scenarios", "blackstart/cli/starter")
 PAGES = ("README.md", "docs/how-to/write.md")
 
 
 def internal_names(source: str) -> list[str]:
-    """Return the internal or old names that an example imports or requests as fixtures."""
+    """Return the internal names that an example uses."""
     found = []
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
@@ -27,8 +26,6 @@ def internal_names(source: str) -> list[str]:
             found += [
                 f"{node.module}.{name.name}" for name in node.names if name.name not in public
             ]
-        elif isinstance(node, ast.arg) and node.arg in FIXTURES:
-            found.append(node.arg)
         elif isinstance(node, ast.Attribute) and node.attr == "plan_only":
             found.append(node.attr)
     return found
@@ -40,7 +37,7 @@ def test_examples_use_only_the_public_api() -> None:
     for page in PAGES:
         blocks = re.findall(r"```python\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
         examples += [(page, block) for block in blocks]
-    assert len(examples) > 70
+    assert len(examples) > 30
     found = [f"{place}: {name}" for place, source in examples for name in internal_names(source)]
     assert found == [], "export the name from blackstart/facts.py or blackstart/helpers/"
 
@@ -52,10 +49,8 @@ def test_examples_use_only_the_public_api() -> None:
         "import blackstart.errors",
         "def test_late():\n    from blackstart import model",
         "from blackstart.checking import Found",
-        "from blackstart import everything_well",
-        "def test_old(willing_host): pass",
         "drill.options.plan_only",
     ],
 )
-def test_internal_or_old_name_is_reported(source: str) -> None:
+def test_internal_name_is_reported(source: str) -> None:
     assert len(internal_names(source)) == 1

@@ -12,8 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from blackstart._compat.modules import current_path, moved_modules
-from blackstart._compat.table import NAMES as RENAMED
 from tests.support.common.import_statements import statements
 from tests.support.paths import ROOT
 
@@ -23,7 +21,6 @@ PACKAGE = ROOT / "blackstart"
 
 GROUPS = {
     "linux": "",
-    "_compat": "",
     "pace": "",
     "runtime": "",
     "model": "",
@@ -149,20 +146,6 @@ def test_nobody_imports_the_rack_by_its_name_as_a_text() -> None:
         if isinstance(node, ast.Constant) and str(node.value).startswith("blackstart.practice.rack")
     }
     assert naming == NAMES_THE_RACK
-
-
-def test_source_imports_no_old_path_or_name() -> None:
-    old = {*moved_modules(), *(f"{path}.{name}" for path in RENAMED for name in RENAMED[path])}
-    outdated = [
-        f"{file.relative_to(ROOT)}:{node.lineno}"
-        for directory in ("blackstart", "checks", "scenarios")
-        for file in (ROOT / directory).rglob("*.py")
-        for node in statements(file)
-        if isinstance(node, ast.ImportFrom)
-        for path in (f"{node.module}.{alias.name}" for alias in node.names)
-        if path in old or current_path(path) != path
-    ]
-    assert outdated == [], "blackstart/_compat/moved.txt and renamed.txt have the current names"
 
 
 WITH_ANOTHER = {

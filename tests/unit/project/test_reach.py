@@ -71,9 +71,7 @@ def test_source_files_used_by_a_test_process_are_recorded_even_when_it_is_killed
     )
     environment = os.environ | {reach.RECORD: str(record), "PYTHONPATH": str(reach.ROOT)}
     subprocess.run([sys.executable, "-c", program], env=environment, timeout=120, check=False)
-    # Every import passes through blackstart/_compat.
-    used = [file for file in record.read_text().split() if "/_compat/" not in file]
-    assert used == ["blackstart/pace.py", "tox.ini"]
+    assert record.read_text().split() == ["blackstart/pace.py", "tox.ini"]
 
 
 @pytest.mark.extended

@@ -1,23 +1,15 @@
-"""What the released versions stored, and what people wrote for them, still works unchanged."""
+"""The files that the released versions stored open whole."""
 
 import json
-import os
-import re
-import runpy
-import subprocess
 from datetime import UTC, datetime
-from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from blackstart.cli.main import blackstart
-from blackstart.copies.rehearsal.model import RestoreBatch
 from blackstart.drills.safety.open_faults import find_open_faults
 from blackstart.loader.inventory import load
-from blackstart.model.results.finding import FINDINGS
-from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.predict.upgrades.store import load_state, save_state
 from blackstart.reports.drill.contents import load_report_contents
 from blackstart.reports.drill.directory import read_directory
@@ -27,29 +19,11 @@ from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.history.verifications import read_result
 from blackstart.verify.verification.results import new_finding_keys
 from blackstart.verify.verification.stored_states import StoredHostRecord
-from tests import preloaded
-from tests.support.drills.fault_families import copies, shared_site
-from tests.support.drills.guest_copies import LiesOfCopies
-from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.extended
 
 RELEASED = ROOT / "tests/released"
-RELEASED_TESTS = {
-    "5f579ac": 437,
-    "5cc2fd6e": 619,
-    "befa9636": 716,
-    "278e0559": 757,
-    "776cf72b": 770,
-    "524ef6c2": 771,
-    "c12a0586": 819,
-    "bbe1dbf7": 819,
-    "be501edc": 868,
-    "a5fa293e": 883,
-}
-"""The released commits, with the number of tests that each has for its example inventory."""
-OLD_NAMES_IN_SCENARIO = "ignore:.* is deprecated; use :DeprecationWarning:released_scenario"
 
 
 @pytest.fixture
@@ -211,119 +185,3 @@ def test_a_report_shows_every_drill_with_its_verdict(home: Path, version: str) -
     assert {drill.directory.name: drill.verdict for drill in found.all_drills} == kept
     text = page(found, AllureLinks(missing="not asked"), datetime.now(UTC))
     assert all(f"drills/{name}.html" in text for name in kept)
-
-
-@pytest.fixture(params=RELEASED_TESTS)
-def version(request: pytest.FixtureRequest, tmp_path: Path) -> str:
-    """A released version; its checks, scenarios and inventories are in an empty folder."""
-    extract(request.param, tmp_path, "checks", "scenarios", "inventory")
-    return request.param
-
-
-def extract(commit: str, folder: Path, *paths: str) -> None:
-    """Copy some paths of a commit into a folder, or skip the test without that commit."""
-    # CI runs this as root in another user's clone, which git would refuse to read.
-    command = ["git", "-c", f"safe.directory={ROOT}", "-C", str(ROOT), "archive", commit, *paths]
-    environment = {**os.environ, "LC_ALL": "C"}
-    done = subprocess.run(command, env=environment, capture_output=True, timeout=60, check=False)
-    if re.search(rb"not a (valid object name|tree object|git repository)", done.stderr, re.I):
-        pytest.skip(f"{commit} is not in this clone's history")
-    assert done.returncode == 0, done.stderr
-    subprocess.run(["tar", "-x", "-C", folder], input=done.stdout, timeout=60, check=True)
-
-
-@pytest.mark.parametrize("file", ["surface.txt", "public_paths.txt"])
-def test_no_flag_key_or_public_name_of_the_last_release_was_unlisted(file, tmp_path):
-    """``test_surface.py`` and ``test_public_paths.py`` compare these lists with the code."""
-    path = f"tests/unit/project/{file}"
-    extract([*RELEASED_TESTS][-1], tmp_path, path)
-
-    def entries(root):
-        lines = (line.partition(":") for line in (root / path).read_text().splitlines())
-        groups = {group: names.split() for group, _, names in lines if not group.startswith("#")}
-        return {(group, name) for group, names in groups.items() for name in ("", *names)}
-
-    assert entries(tmp_path) <= entries(ROOT)
-
-
-def test_every_module_of_the_last_release_keeps_its_import_path(tmp_path):
-    extract([*RELEASED_TESTS][-1], tmp_path, "blackstart")
-    files = (file.relative_to(tmp_path) for file in tmp_path.rglob("*.py"))
-    modules = [
-        ".".join(file.with_suffix("").parts).removesuffix(".__init__")
-        for file in files
-        if not (ROOT / file).exists()
-    ]
-    assert [module for module in modules if find_spec(module) is None] == []
-
-
-def run_pytest(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [preloaded.executable(), "-m", "pytest", "-q", "--assert=plain", "-Werror", *words],
-        cwd=folder,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
-        capture_output=True,
-        text=True,
-        timeout=280,
-        check=False,
-    )
-
-
-@pytest.mark.integration
-@pytest.mark.smoke
-def test_released_checks_and_scenarios_are_collected(version: str, tmp_path: Path) -> None:
-    assert len([load(file) for file in (tmp_path / "inventory").glob("*.yaml")]) >= 2
-    inventory = ("--inventory", "inventory/example-homelab.yaml")
-    done = run_pytest(tmp_path, "--collect-only", "checks", "scenarios", *inventory)
-    assert done.returncode == 0, done.stdout[-2000:]
-    ids = [line for line in done.stdout.splitlines() if "::" in line]
-    own = [line for line in ids if line.startswith(("checks/", "scenarios/"))]
-    assert len(own) == RELEASED_TESTS[version]
-
-
-CONNECT = """
-from blackstart import wiring
-from tests.support.sites import site_loader
-
-wiring.connect = lambda *_, **__: site_loader.connect(site_loader.HERE / {site!r})
-"""
-
-
-@pytest.mark.integration
-@pytest.mark.smoke
-@pytest.mark.parametrize("site", ["proxmox-9-zfs", "ubuntu-24.04-libvirt"])
-def test_released_checks_judge_a_site(version: str, site: str, tmp_path: Path) -> None:
-    (tmp_path / "conftest.py").write_text(CONNECT.format(site=site))
-    inventory = ("--inventory", str(ROOT / "tests/sites" / site / "inventory.yaml"))
-    run_pytest(tmp_path, "checks", "--shipped=none", "--findings", "findings.json", *inventory)
-    findings = FINDINGS.validate_json((tmp_path / "findings.json").read_bytes())
-    assert len({it.check for it in findings if it.verdict == "pass"}) > 30
-    assert [it for it in findings if "the check crashed" in it.problem] == []
-
-
-@pytest.mark.integration
-@pytest.mark.smoke
-def test_released_scenarios_pass_in_the_simulation(version: str, tmp_path: Path) -> None:
-    inventory = ("--inventory", "inventory/rack.yaml")
-    some = (
-        "-k",
-        "test_node_reboot and pve1 or test_cold_start or test_docker_restart or test_short_outage",
-    )
-    done = run_pytest(tmp_path, "scenarios", "--shipped=none", "--simulated", *some, *inventory)
-    assert done.returncode == 0, done.stdout[-4000:]
-
-
-@pytest.mark.filterwarnings(OLD_NAMES_IN_SCENARIO)
-@pytest.mark.parametrize("version", [*RELEASED_TESTS][1:], indirect=True)
-@pytest.mark.parametrize(("name", "lost"), [("test_restore", None), ("test_node_lost", "a2")])
-def test_released_rehearsals_pass_in_the_simulation(
-    version: str, name: str, lost: str | None, tmp_path: Path
-) -> None:
-    """``--simulated`` skips these scenarios, because only ``rehearse`` gives them a batch."""
-    file = tmp_path / f"scenarios/{name}.py"
-    scenario = runpy.run_path(str(file), run_name="released_scenario")[name]
-    harness = Harness(tmp_path, SimulatedSiteState(shared_site(), LiesOfCopies()))
-    scenario(
-        harness.drill(budget_s=900.0), RestoreBatch(host="a1", copies=copies("box"), lost=lost)
-    )
-    assert harness.verdict() == "pass"

@@ -13,7 +13,8 @@ import pytest
 from blackstart.cli.report import read_report_status
 from blackstart.drills.safety import drill_cache
 from blackstart.drills.safety.open_faults import find_open_faults
-from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.loader.inventory import load
 from blackstart.model.repairs.units import ENABLE_SERVICE
@@ -285,7 +286,7 @@ def test_report_writes_no_summary_for_a_drill_that_is_running(tmp_path):
     summary.unlink(missing_ok=True)
     contents = load_report_contents(RESULTS, DRILLS)
 
-    with hold_site_lock("rack", "test_reboot", SystemClock(), lease_directory()):
+    with hold_site_lock("rack", "test_reboot", SystemClock(), machine_directory()):
         stage_results(contents, RESULTS, tmp_path / "during")
         assert not summary.exists()
     stage_results(contents, RESULTS, tmp_path / "after")

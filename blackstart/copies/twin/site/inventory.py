@@ -15,10 +15,12 @@ from blackstart.copies.twin.site.layout import GUEST_VLANS, TwinNetworkLayout, t
 from blackstart.copies.twin.site.survey import TwinCandidates
 from blackstart.model.faults.table import faults
 from blackstart.model.outages.subjects import subjects_of
+from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.consents import could_consent, required_values
 from blackstart.model.site.hosting import nas_hosts_without_mounts
-from blackstart.model.site.inventory import Consent, Guest, Inventory, Node, Service, SshAccess
+from blackstart.model.site.inventory import Guest, Inventory, Node, Service
 from blackstart.model.site.sections import InventorySection
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.ip_addresses import endpoint_parts
 
 KEPT_AS_IS = frozenset(
@@ -46,9 +48,9 @@ def twin_inventory(real: Inventory, survey: TwinCandidates, layout: TwinNetworkL
         return bool(layout.twin_addresses.intersection(addresses_of(real, str(host))))
 
     servers = real.dns.servers if real.dns else {}
-    servers = {name: it for name, it in servers.items() if exists(it.guest, it.address)}
+    servers = {name: it for name, it in servers.items() if exists(it.host, it.address)}
     maas, k3s = real.maas, real.k3s
-    has_maas = maas is not None and exists(maas.guest, urlsplit(maas.url).hostname)
+    has_maas = maas is not None and exists(maas.host, urlsplit(maas.url).hostname)
     k3s_servers = tuple(
         it
         for it in (k3s.servers if k3s else ())
@@ -62,15 +64,15 @@ def twin_inventory(real: Inventory, survey: TwinCandidates, layout: TwinNetworkL
         nodes=nodes,
         guests=guests,
         dns=_with(real.dns, servers=servers) if real.dns and servers else None,
-        compose={name: it for name, it in real.compose.items() if it.guest in present},
-        services={name: it for name, it in real.services.items() if exists(it.guest, _host(it))},
+        compose={name: it for name, it in real.compose.items() if it.host in present},
+        services={name: it for name, it in real.services.items() if exists(it.host, _host(it))},
         certificates={name: it for name, it in real.certificates.items() if it.guest in present},
         mounts={name: it for name, it in real.mounts.items() if {it.host, it.server} <= present},
         maas=maas if has_maas else None,
         dhcp={
             name: _with(it, interface=layout.interface_to(it.address) or GUEST_VLANS)
             for name, it in real.dhcp.items()
-            if exists(it.guest, it.address)
+            if exists(it.host, it.address)
         },
         k3s=_with(k3s, servers=k3s_servers) if k3s and k3s_servers else None,
         virtual_addresses={

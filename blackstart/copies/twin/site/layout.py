@@ -164,8 +164,8 @@ def _leases(
     """Yield the present address of each machine on a network whose DHCP server has no twin."""
     servers: list[Ip] = [it.address for it in inventory.dhcp.values()]
     machines = inventory.nodes | inventory.guests
-    if inventory.maas is not None and inventory.maas.guest in machines:
-        servers.append(machines[inventory.maas.guest].address)
+    if inventory.maas is not None and inventory.maas.host in machines:
+        servers.append(machines[inventory.maas.host].address)
     if any(it in twins and lan.interface_for(it) for it in servers):
         return
     router = next((it.router for _, it in lan.segments if it.router), None)

@@ -37,9 +37,9 @@ def _needs(inventory: Inventory, node: str) -> Iterator[str]:
     by_address = {machine.address: name for name, machine in machines.items()}
     name_servers = inventory.dns.servers.values() if inventory.dns else ()
     for server in (*name_servers, *inventory.dhcp.values()):
-        yield server.guest or by_address.get(server.address, "")
+        yield server.host or by_address.get(server.address, "")
     if inventory.maas is not None:
-        yield inventory.maas.guest or ""
+        yield inventory.maas.host or ""
     k3s = [node_of(inventory, server) for server in inventory.k3s.servers] if inventory.k3s else []
     for cluster in (proxmox_cluster_members(inventory), k3s):
         if node in cluster:

@@ -93,7 +93,7 @@ def read_contents(
 def _undeclared_containers(
     reader: FactParser, inventory: Inventory, host: str
 ) -> Observed[tuple[str, ...]]:
-    projects = (it for it in inventory.compose.values() if it.guest == host)
+    projects = (it for it in inventory.compose.values() if it.host == host)
     declared = tuple(f"{project.directory.rstrip('/')}/" for project in projects)
 
     def service_names(docker: DockerFacts) -> tuple[str, ...]:

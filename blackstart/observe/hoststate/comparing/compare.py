@@ -38,13 +38,9 @@ __all__ = [
     "HostStateChanges",
     "StateComparisonOptions",
     "StateRegression",
-    "SystemState",
     "compare",
     "without_variation",
 ]
-
-SystemState = HostState
-"""The name under which earlier versions exported ``HostState``."""
 
 
 def compare(

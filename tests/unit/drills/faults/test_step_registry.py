@@ -1,19 +1,14 @@
 """What a journal may contain: every step that a release wrote, and nothing else."""
 
-from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import PLAN, FaultPlan
-from blackstart.drills.faults.disk import DiskFillFault
+from blackstart.drills.faults.base import PLAN
 from blackstart.drills.faults.steps import example_steps, step_classes_by_kind
-from blackstart.drivers.base import SiteDrivers
-from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.steps import FaultStep, HostCommandStep, UndoStep
 from blackstart.practice.simulation.command_patterns import recognise_step
-from tests.support.hosts.scripted_runner import scripted
 
 RELEASED_UNDO = [
     {"kind": "start-unit", "unit": "nfs-server.service"},
@@ -90,19 +85,3 @@ def test_simulator_maps_a_shell_command_to_its_fault_step_only_on_an_exact_match
 ) -> None:
     assert recognise_step(example.command()) == (example, "command")
     assert recognise_step(f"{example.command()}; reboot") is None
-
-
-def test_fault_subclass_that_overrides_the_legacy_make_method_still_has_it_called() -> None:
-    made: list[str] = []
-
-    @dataclass(frozen=True)
-    class Noted(DiskFillFault):
-        def make(self, site: SiteDrivers, plan: FaultPlan, change: FaultStep) -> None:
-            made.append(change.kind)
-            super().make(site, plan, change)
-
-    site, shell = scripted({"kubelet": "", "df -B1M": "1000 3000", "stat -f": 0, "fallocate": 0})
-    fault = Noted("box", "/", 0.95)
-    fault.inject(site, replace(fault.plan(site), deadman=DeadManTimer("one", "box", 20)))
-    assert made == ["fill-disk"]
-    assert "fallocate" in shell.asked[-1][1]

@@ -31,7 +31,8 @@ from blackstart.model.site.census import (
     UndeclaredHostWorkloads,
     UndeclaredSiteWorkloads,
 )
-from blackstart.model.site.inventory import Consent, Tolerance
+from blackstart.model.site.consent_entry import Consent
+from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.facts import AVAILABLE, Mount
 from blackstart.model.snapshots.precondition_facts import (
     ClusterMemory,

@@ -20,7 +20,7 @@ from blackstart.drills.invariants import mounts_answer
 from blackstart.drills.safety import lost_journals, open_drills
 from blackstart.drills.safety.halt import halt
 from blackstart.drills.safety.open_faults import find_open_faults
-from blackstart.drills.safety.site_lock import lease_directory
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import Refusal, Rejected, Unreachable, UsageError
 from blackstart.practice.simulation.world import SimulatedFailures, SimulatedSiteState
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
@@ -315,7 +315,7 @@ def test_site_lock_and_halt_apply_to_both_root_and_a_user_with_another_home_dire
         def leases(self) -> Path:
             monkeypatch.delenv("XDG_STATE_HOME", raising=False)
             monkeypatch.setenv("HOME", str(self.root / "home"))
-            return lease_directory()
+            return machine_directory()
 
     monkeypatch.setenv("BLACKSTART_STATE", str(tmp_path / "machine"))
     world = SimulatedSiteState(shared_site())

@@ -11,13 +11,12 @@ from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import (
     DEFAULT,
     create_shared_directory,
-    earlier_directories,
     machine_directory,
     open_shared,
     read_shared,
     write_shared,
 )
-from blackstart.errors import Refusal, UsageError
+from blackstart.errors import UsageError
 from blackstart.practice.simulation.world import SimulatedSiteState
 from tests.support.common.unprivileged_user import STRANGER, as_stranger, needs_root, shared
 from tests.support.sites.inventories import small_site
@@ -121,34 +120,10 @@ def test_halt_file_in_the_legacy_state_directory_halts_drills_until_resume(older
     (older / "lab.halted").write_text('{"who": "anna@nuc", "since": "today", "why": "visitors"}')
     place = machine_directory()
     assert halt_reason(place, "lab") == "drills were halted by anna@nuc at today: visitors"
+    assert halt_reason(older.parent, "lab") is None, "a simulation has its own directory"
     assert resume(place, "lab")
     assert halt_reason(place, "lab") is None
     assert not (older / "lab.halted").exists()
-
-
-def test_site_lock_in_the_legacy_state_directory_and_in_the_new_one_block_each_other(
-    older: Path,
-) -> None:
-    (older / "lab.json").write_text("")
-    with (
-        hold_site_lock("lab", "the old one", CLOCK, older),
-        pytest.raises(Refusal, match="for the old one"),
-        hold_site_lock("lab", "x", CLOCK, machine_directory()),
-    ):
-        pass
-    with (
-        hold_site_lock("lab", "the new one", CLOCK, machine_directory()),
-        pytest.raises(Refusal),
-        hold_site_lock("lab", "x", CLOCK, older),
-    ):
-        pass
-
-
-def test_legacy_state_directories_are_searched_only_when_the_default_directory_is_used(
-    older: Path, tmp_path: Path
-) -> None:
-    assert earlier_directories(machine_directory()) == (older,)
-    assert earlier_directories(tmp_path) == ()
 
 
 # -- several users -----------------------------------------------------------------------------

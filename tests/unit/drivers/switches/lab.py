@@ -10,7 +10,7 @@ from blackstart.drills.safety.journal import read
 from blackstart.drills.safety.open_faults import open_faults
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.power import PowerDriverSelector
-from blackstart.model.site.inventory import Consent
+from blackstart.model.site.consent_entry import Consent
 from blackstart.model.site.power_switch import PowerSwitch
 from blackstart.practice.simulation.drivers import SimulatedPowerDriver
 from blackstart.practice.simulation.failure_modes import SimulatedFailures

@@ -10,7 +10,7 @@ from blackstart.drivers.libvirt.domains import list_domains, survey_domains
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import Domains, SshDiscoveredGuest
 from blackstart.model.network.maas_facts import MaasInterface, MaasNode, MaasSubnetLink
-from blackstart.model.site.inventory import SshAccess
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.observed import Observed
 from blackstart.observe.discover.document import DiscoveredMaas, render_maas_inventory
 from blackstart.observe.discover.domains import _unused_guest_name

@@ -15,7 +15,8 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import parse
 from blackstart.model.hosts.survey import TcpListener
 from blackstart.model.network.maas_facts import MaasInterface, MaasNode, MaasSubnetLink
-from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.survey import parse_survey, read_listeners
 from blackstart.observe.discover.compare import render_comparison

@@ -7,7 +7,7 @@ import pytest
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.loader.inventory import parse
-from blackstart.model.site.inventory import SshAccess
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.observe.collect.host.automounts import AUTOMOUNTS, read_automounts
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.compare import find_missing_entries, render_comparison

@@ -4,7 +4,8 @@ from typing import Any
 
 from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.loader.inventory import parse
-from blackstart.model.site.inventory import Inventory, SshAccess
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.site.ssh_access import SshAccess
 from blackstart.observe.collect.host.survey import parse_survey
 from blackstart.observe.discover.compare import find_missing_entries, render_comparison
 from blackstart.observe.discover.document import render_hosts_inventory

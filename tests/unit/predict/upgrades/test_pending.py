@@ -374,7 +374,7 @@ from tests.support.checks.host_boots import well
 from blackstart.observe.collect.host import due
 
 @pytest.fixture(scope="session")
-def host_boots():
+def host_boot_facts():
     return {"a1": well()}
 
 @pytest.fixture(scope="session")

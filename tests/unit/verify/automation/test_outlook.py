@@ -14,7 +14,8 @@ from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.safety.journal import DrillJournal
 from blackstart.drills.safety.open_faults import PLANNED
-from blackstart.drills.safety.site_lock import hold_site_lock, lease_directory
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.loader.inventory import load
@@ -283,7 +284,7 @@ def test_schedule_that_cannot_start_any_drill_is_an_obstacle():
 
 @pytest.mark.extended
 def test_outlook_is_unproven_during_a_drill():
-    with hold_site_lock("lab", "test", SystemClock(), lease_directory()), pytest.raises(Unproven):
+    with hold_site_lock("lab", "test", SystemClock(), machine_directory()), pytest.raises(Unproven):
         obstacles()
 
 
