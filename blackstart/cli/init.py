@@ -51,7 +51,7 @@ def init(folder: Path) -> None:
         files[REPORTS / ".gitignore"] = "*\n"  # in case FOLDER keeps its own .gitignore
     for path, text in files.items():
         (folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (folder / path).write_text(text, "utf-8")
+        (folder / path).write_text(text)
     is_default = not os.path.lexists(folder / SITE_SETTING)
     if is_default:
         save_default_site(SITE, folder)
@@ -88,7 +88,7 @@ def _next_steps(folder: Path) -> list[tuple[str, str]]:
 def _starter_files() -> dict[Path, str]:
     """Return the text of each file of a new project, by its relative path."""
     files = {
-        path.relative_to(STARTER): path.read_text("utf-8")
+        path.relative_to(STARTER): path.read_text()
         for path in sorted(STARTER.rglob("*"))
         if path.is_file() and "__pycache__" not in path.parts
     }

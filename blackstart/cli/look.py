@@ -74,7 +74,7 @@ def look(host: str, inventory_file: str, check: str, right: str, file: Path | No
     if file is None:
         click.echo(text, nl=False)
         return
-    file.write_text(text, "utf-8")
+    file.write_text(text)
     click.echo(f"wrote {file}; review it before you attach it to a bug report")
 
 

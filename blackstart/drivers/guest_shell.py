@@ -77,9 +77,7 @@ class GuestCommandRunner:
             project, name = map(shlex.quote, split_id(self.vmid))
             return f"{MAY_ASK}\n{decode}{INCUS_CLI} exec {name} --project {project} -T -- {words}"
         if self.kind == "libvirt":
-            source = (
-                Path(__file__).with_name("libvirt").joinpath("guest_exec.py").read_text("utf-8")
-            )
+            source = Path(__file__).with_name("libvirt").joinpath("guest_exec.py").read_text()
             program = shlex.join([source, str(self.vmid), str(seconds + 2 * KILL_AFTER_S)])
             uri = self.libvirt_uri and f"BLACKSTART_LIBVIRT_URI={shlex.quote(self.libvirt_uri)} "
             return f"{_LIBVIRT_RUNS}\n{decode or ': | '}{uri}python3 -BISc {program} {words}"

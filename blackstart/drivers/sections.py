@@ -153,7 +153,7 @@ class ShellScriptFile:
     @cached_property
     def parts(self) -> Mapping[str, str]:
         """Return the text of each part by name, with its placeholders unfilled."""
-        _, *pieces = _PART.split(self._path.read_text(encoding="utf-8"))
+        _, *pieces = _PART.split(self._path.read_text())
         return {
             name: _COMMENT.sub("", text).strip("\n") + "\n"
             for name, text in zip(pieces[::2], pieces[1::2], strict=True)

@@ -66,7 +66,7 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """Write the census to its file, from which ``verify`` learns what an operation takes down."""
     checked, file = session.config.stash.get(CHECKED, None), session.config.getoption("census_file")
     if file and checked is not None and checked.census is not None:
-        Path(file).write_text(checked.census.model_dump_json(), "utf-8")
+        Path(file).write_text(checked.census.model_dump_json())
 
 
 def prepare_checks(metafunc: pytest.Metafunc, declared: Inventory) -> None:

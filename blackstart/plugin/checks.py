@@ -167,7 +167,7 @@ class FindingsPlugin:
         if self._file is not None:
             part = self._file.with_name(self._file.name + ".part")
             text = FINDINGS.dump_json(tuple(self.found), indent=1).decode()
-            part.write_text(f"{mask_record(text)}\n", "utf-8")
+            part.write_text(f"{mask_record(text)}\n")
             part.replace(self._file)
 
 

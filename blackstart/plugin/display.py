@@ -312,7 +312,7 @@ def _line_appender(file: Path) -> Callable[[str], None]:
     """Return a function that appends a line to ``file``."""
 
     def append(line: str) -> None:
-        with file.open("a", encoding="utf-8") as log:
+        with file.open("a") as log:
             log.write(f"{mask(line)}\n")
 
     return append

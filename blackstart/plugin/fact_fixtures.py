@@ -147,7 +147,7 @@ def pending_upgrades(
         dues = read_upgrades_on_workers(engine, inventory, host_boot_facts)
     if file is not None:
         Path(file).write_text(
-            json.dumps(summarise_pending_upgrades(dues, host_boot_facts), indent=1) + "\n", "utf-8"
+            json.dumps(summarise_pending_upgrades(dues, host_boot_facts), indent=1) + "\n"
         )
     return dues
 

@@ -87,7 +87,7 @@ class RunPrecheckPlugin:
             takes_host_down=self.takes_host_down,
         )
         text = mask_record(outlook.model_dump_json())
-        Path(session.config.getoption("outlook")).write_text(text, "utf-8")
+        Path(session.config.getoption("outlook")).write_text(text)
         return True
 
     def _find_obstacles(self, session: pytest.Session) -> Iterator[RunRefusalReason]:

@@ -158,7 +158,7 @@ class PublishingPlugin:
     def _prepare_files(self, config: pytest.Config) -> None:
         self.reports.mkdir(parents=True, exist_ok=True)
         if LOG not in config.stash and is_brief(config):
-            (self.reports / DRILL_LOG).write_text("", "utf-8")
+            (self.reports / DRILL_LOG).write_text("")
             config.stash[LOG] = self.reports / DRILL_LOG
         if self._kind is SiteKind.REAL:
             from blackstart.plugin.allure_results import write_allure_results

@@ -171,7 +171,7 @@ def parametrize_batches(metafunc: pytest.Metafunc) -> None:
         return
     from blackstart.copies.rehearsal.model import RehearsalPlan
 
-    planned = RehearsalPlan.model_validate_json(Path(file).read_text("utf-8"))
+    planned = RehearsalPlan.model_validate_json(Path(file).read_text())
     if re.fullmatch(r"rehearsal-\d+\.json", Path(file).name):
         with suppress(OSError):  # the parent also removes it, unless it is killed
             Path(file).unlink()

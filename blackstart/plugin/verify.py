@@ -109,11 +109,11 @@ def _write_changed_services(file: Path, hosts: Mapping[str, HostBootFacts]) -> N
         host: facts.services_changed_since_start.model_dump(mode="json")["value"]
         for host, facts in hosts.items()
     }
-    file.write_text(json.dumps(changed), "utf-8")
+    file.write_text(json.dumps(changed))
 
 
 def report_step(config: pytest.Config, step: str) -> None:
     """Append a step to the progress file, if there is one."""
     if file := config.getoption("progress_file", None):
-        with suppress(OSError), Path(file).open("a", encoding="utf-8") as progress:
+        with suppress(OSError), Path(file).open("a") as progress:
             progress.write(f"{step}\n")

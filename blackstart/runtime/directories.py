@@ -93,4 +93,4 @@ def default_site() -> DefaultInventoryPath | None:
 
 def save_default_site(file: Path, directory: Path = Path()) -> None:
     """Make ``file`` the default inventory of ``directory``. Raises ``OSError``."""
-    (directory / SITE_SETTING).write_text(f"{file}\n", "utf-8", errors="surrogateescape")
+    (directory / SITE_SETTING).write_text(f"{file}\n", errors="surrogateescape")

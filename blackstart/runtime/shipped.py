@@ -87,7 +87,7 @@ def shipped_module_name(file: Path) -> str | None:
 def shipped_scenarios(file_name: str) -> frozenset[str]:
     """Return the names of the tests in a shipped file of scenarios; none for any other name."""
     file = PACKAGE / "scenarios" / file_name
-    source = file.read_text("utf-8") if file.is_file() else ""
+    source = file.read_text() if file.is_file() else ""
     return frozenset(re.findall(r"^def (test_\w+)", source, re.MULTILINE))
 
 

@@ -41,7 +41,7 @@ def write_atomically(
     if output in _STDOUTS:
         click.echo(text, nl=False)
     elif output.exists() and not output.is_file():
-        output.write_text(text, "utf-8")
+        output.write_text(text)
     else:
         whole = output.resolve()
         part = whole.with_name(f"{whole.name}.{get_native_id()}.part")  # one for each writer
@@ -51,7 +51,7 @@ def write_atomically(
                 part.chmod(S_IMODE(whole.stat().st_mode))
             elif mode is not None:
                 part.chmod(mode)
-            with part.open("w", encoding="utf-8") as file:
+            with part.open("w") as file:
                 file.write(text)
                 file.flush()
                 os.fsync(file.fileno())
@@ -85,7 +85,7 @@ def write_new(text: str, file: Path) -> None:
     """
     try:
         file.parent.mkdir(exist_ok=True)
-        with file.open("x", encoding="utf-8") as out:
+        with file.open("x") as out:
             out.write(text)
     except FileExistsError:
         raise UsageError(f"{file} already exists and will not be overwritten") from None

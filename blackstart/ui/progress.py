@@ -28,7 +28,7 @@ def last_step(file: Path) -> str:
 
 def _read_lines(file: Path) -> list[str]:
     with suppress(OSError):
-        return file.read_text("utf-8", errors="replace").split("\n")[:-1]
+        return file.read_text(errors="replace").split("\n")[:-1]
     return []
 
 

@@ -211,7 +211,7 @@ def test_arguments_stay_text(runner, tmp_path):
     install(tmp_path, '#!/bin/sh\nprintf %s "$4" >"${0%/*}/given"; echo null\n')
     volume = "a b\t'$(reboot)'%41\nü"
     PveshClient(runner, ["pve1"]).get("nodes/pve1/vzdump/extractconfig", volume=volume)
-    assert (tmp_path / "given").read_text("utf-8") == volume
+    assert (tmp_path / "given").read_text() == volume
 
 
 @pytest.mark.extended

@@ -116,7 +116,7 @@ def _checks() -> Mapping[str, Any]:
 
 
 def _read(path: Path) -> Any:
-    return yaml.load(path.read_text("utf-8"), yaml.CSafeLoader)
+    return yaml.load(path.read_text(), yaml.CSafeLoader)
 
 
 def _asked(api: site_loader.Api, path: str) -> Any:

@@ -29,7 +29,7 @@ ports
 
 def test_guest_interface_is_renamed_only_after_joining_the_bridge() -> None:
     need_namespaces("net", "mount")
-    (function,) = re.findall(r"(?ms)^name_port\(\) \{.*?^\}", PROGRAM.read_text("utf-8"))
+    (function,) = re.findall(r"(?ms)^name_port\(\) \{.*?^\}", PROGRAM.read_text())
     done = subprocess.run(
         ["unshare", "--net", "--mount", "sh", "-c", f"{function}\n{SCENE}"],
         capture_output=True,

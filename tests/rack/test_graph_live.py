@@ -51,7 +51,7 @@ def graph(name: str) -> tuple[Typed, dict[str, Any], str]:
     words = ("--inventory", drills.INVENTORY, "--svg", str(svg), "--json", str(data))
     done = typed("graph", *words)
     print(svg)
-    return done, json.loads(data.read_text("utf-8")), svg.read_text("utf-8")
+    return done, json.loads(data.read_text()), svg.read_text()
 
 
 def test_boot_graph_of_a_healthy_rack_has_no_cycle(as_new: None) -> None:

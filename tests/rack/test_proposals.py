@@ -56,7 +56,7 @@ def proposed(room: DrillRoom, kind: str) -> tuple[SpeedupSuggestion, list[tuple[
     words = ["--inventory", str(room.inventory), "--drills", str(room.drills), "--json", str(file)]
     words += ["--before", f"reboot:{NODE}", "--all"]
     done = typed("verify", *words, within_s=2 * VERIFY_S * slowness(), at=room.directory)
-    outage = json.loads(file.read_text("utf-8"))["outage"]
+    outage = json.loads(file.read_text())["outage"]
     found = [it for it in outage["proposals"] if it["kind"] == kind]
     assert found, outage
     printed = re.findall(r"^shorter .*\n +on (\S+): (.+)$", done.said, re.MULTILINE)

@@ -41,7 +41,7 @@ def login_checks(keys: set[Key], host: str) -> set[Key]:
     checks = {
         function.name.removeprefix("test_")
         for path in ROOT.joinpath("checks").glob("test_*.py")
-        for function in ast.parse(path.read_text("utf-8")).body
+        for function in ast.parse(path.read_text()).body
         if isinstance(function, ast.FunctionDef)
         and "host_boot_facts" in (fixtures := {argument.arg for argument in function.args.args})
         and not fixtures & {"proxmox", "facts", "boot_graph"}

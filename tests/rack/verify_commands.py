@@ -85,7 +85,7 @@ class Decided:
     @classmethod
     def of(cls, file: Path) -> Decided:
         """Read it."""
-        document = json.loads(file.read_text("utf-8"))
+        document = json.loads(file.read_text())
         found = {(item["check"], item["target"]): item for item in document["findings"]}
         return cls(document["decision"], found)
 

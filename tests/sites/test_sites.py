@@ -23,7 +23,7 @@ OWNERS_WORD = re.compile(r"power_returns_by_itself|configuration_copy_.*")
 
 def thankful(path: Path) -> set[str]:
     """``CHECK [TARGET]`` of every warning that is to be told; each has its reason behind it."""
-    lines = (path / "warnings.txt").read_text("utf-8").splitlines()
+    lines = (path / "warnings.txt").read_text().splitlines()
     found = [re.fullmatch(r"(\w+ \[[^]]+\]): .{10,}", line) for line in lines]
     assert all(found), f"{path.name}/warnings.txt: write CHECK [TARGET]: WHY"
     return {match[1] for match in found if match}

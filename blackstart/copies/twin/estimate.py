@@ -10,7 +10,7 @@ from blackstart.runtime.permissions import private_directory, write_private
 def describe_estimate(record: Path, *, kvm: bool) -> str:
     """Return the expected duration, without that of an upgrade, a change, races or guests."""
     with suppress(OSError, ValueError):
-        minutes = ceil(int(record.read_text("utf-8")) / 60)
+        minutes = ceil(int(record.read_text()) / 60)
         return f"about {minutes} min to boot and compare, as for its last twin"
     usual = "a few minutes" if kvm else "3 to 25 min without KVM"
     return f"usually {usual} to boot and compare"

@@ -52,7 +52,7 @@ def digest(data: bytes) -> bytes:
 def command(paths: Sequence[str]) -> str:
     """Return the shell command that serves these disks with Python or Perl."""
     python, perl = (
-        shlex.quote(Path(__file__).with_name(f"remote_reader.{suffix}").read_text("utf-8"))
+        shlex.quote(Path(__file__).with_name(f"remote_reader.{suffix}").read_text())
         for suffix in ("py", "pl")
     )
     arguments = shlex.join([str(CHUNK), *paths])

@@ -48,7 +48,7 @@ class EtcPveContents:
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w:gz") as tar:
             for name, text in self.files.items():
-                content = text.encode("utf-8", "surrogateescape")
+                content = text.encode(errors="surrogateescape")
                 member = tarfile.TarInfo(f"etc/pve/{name}")
                 member.size, member.mode, member.mtime = len(content), 0o640, int(made_at)
                 tar.addfile(member, io.BytesIO(content))
@@ -76,7 +76,7 @@ def _extract_without_secrets(archive: bytes) -> Iterator[tuple[str, str]]:
             path = PurePosixPath(member.name)
             content = tar.extractfile(member) if member.isfile() else None
             if content is not None and not path.is_absolute() and ".." not in path.parts:
-                lines = content.read().decode("utf-8", "surrogateescape").splitlines()
+                lines = content.read().decode(errors="surrogateescape").splitlines()
                 yield str(path), "".join(f"{line}\n" for line in redact_config_lines(lines))
 
 

@@ -133,7 +133,7 @@ class CanaryClient:
         if stream is None:
             raise DriverError("this site has no ssh connections")
         timeout_s = TIMEOUT_S * timeout_factor(location.host)
-        program = ["python3", "-I", "-S", "-c", _WRITER.read_text("utf-8")]
+        program = ["python3", "-I", "-S", "-c", _WRITER.read_text()]
         command = shlex.join(["exec", *program, location.path, location.directory])
         session = stream(location.host, command, timeout_s=timeout_s)
         channel: Channel = self._session.enter_context(session)

@@ -325,4 +325,4 @@ def _read_and_close(file: IO[bytes]) -> str:
 
 
 def _to_plain_text(text: bytes) -> str:
-    return redact(_CONTROLS.sub("", text.decode("utf-8", "replace")))
+    return redact(_CONTROLS.sub("", text.decode(errors="replace")))

@@ -188,7 +188,7 @@ class _PveshRequestBatcher:
 
 @cache
 def _perl_program() -> str:
-    return Path(__file__).with_suffix(".pl").read_text("utf-8")
+    return Path(__file__).with_suffix(".pl").read_text()
 
 
 def prefetch(api: ProxmoxClientProtocol, *paths: str) -> None:

@@ -53,7 +53,7 @@ def _parse_archive(lines: Sequence[str]) -> PveConfigBackup:
     parsed: dict[str, tuple[str, ...]] = {}
     for size, name in names:
         if re.search(_PUBLIC, name):
-            text, texts = texts[:size].decode("utf-8", "replace"), texts[size:]
+            text, texts = texts[:size].decode(errors="replace"), texts[size:]
             parsed[relative_to_etc_pve(name)] = (
                 _storage_names(text) if "nodes/" not in name else _config_keys(text)
             )

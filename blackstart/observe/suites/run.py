@@ -78,7 +78,7 @@ def run_suite(
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
         if not session.errors and (session.exit_status not in COMPLETE):
-            reason = _last_error(output.read_text("utf-8", "replace"))
+            reason = _last_error(output.read_text(errors="replace"))
             session.errors.append(f"pytest ended with status {process.returncode}: {reason}")
     return PytestSuiteResult(
         suite.name, tuple(session.results.values()), "; ".join(session.errors[:3])

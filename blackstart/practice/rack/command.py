@@ -77,7 +77,7 @@ def stream(  # noqa: PLR0913
         *words,
     ]
     with (
-        log.open("w", encoding="utf-8") as out,
+        log.open("w") as out,
         subprocess.Popen(
             bounded,
             env=_system_environment(env),

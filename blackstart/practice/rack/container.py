@@ -33,9 +33,9 @@ def find_own_cgroup() -> Path:
 
     Raises ``RackMachineError`` if only cgroup v1 is mounted.
     """
-    memberships = (PROCESS / "cgroup").read_text("utf-8").splitlines()
+    memberships = (PROCESS / "cgroup").read_text().splitlines()
     groups = [Path(line.removeprefix("0::")) for line in memberships if line.startswith("0::")]
-    for line in (PROCESS / "mountinfo").read_text("utf-8", errors="replace").splitlines():
+    for line in (PROCESS / "mountinfo").read_text(errors="replace").splitlines():
         mount, _, file_system = line.partition(" - ")
         root, mount_point = mount.split()[3:5]
         if file_system.startswith("cgroup2 ") and groups and groups[0].is_relative_to(root):
@@ -46,7 +46,7 @@ def find_own_cgroup() -> Path:
 def cpu_seconds() -> float:
     """Return the CPU time that the container has used, which is zero before it starts."""
     try:
-        lines = (CGROUP_LINK / "cpu.stat").read_text("utf-8").splitlines()
+        lines = (CGROUP_LINK / "cpu.stat").read_text().splitlines()
     except FileNotFoundError:
         return 0.0
     return int(dict(line.split() for line in lines)["usage_usec"]) / 1e6
@@ -154,7 +154,7 @@ class ContainerProcess:
             # unshare ends after its child. If it were killed first, the child would be an orphan.
             children = Path(f"/proc/{self.pid}/task/{self.pid}/children")
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                pids = children.read_text("utf-8").split() if children.exists() else []
+                pids = children.read_text().split() if children.exists() else []
                 os.kill(int(pids[0]) if pids else self.pid, signal.SIGKILL)
         await self.process.wait()
         await asyncio.to_thread(release)

@@ -102,7 +102,7 @@ def _run_apt_get(words: Sequence[str], log: Path, environment: Mapping[str, str]
                 line=lambda text: say(mask_and_shorten(text, 60)),
             )
         except RackError:
-            told = log.read_text("utf-8", errors="replace")
+            told = log.read_text(errors="replace")
             if time.monotonic() > deadline or not any(sign in told for sign in LOCKED):
                 raise
         else:
@@ -118,7 +118,7 @@ def find_obstacle() -> str | None:
     """
     if not PROCESS.exists():
         return "this needs Linux; run it in a Debian virtual machine"
-    bounding = re.search(r"^CapBnd:\s*(\w+)$", PROCESS.read_text("utf-8"), re.MULTILINE)
+    bounding = re.search(r"^CapBnd:\s*(\w+)$", PROCESS.read_text(), re.MULTILINE)
     rights = int(bounding[1], 16) if bounding else -1
     lacking = [name for name, bit in RIGHTS.items() if not rights >> bit & 1]
     if lacking:

@@ -60,7 +60,7 @@ def unpack(directory: Path, extract: Callable[[Path, str], None]) -> None:
             shutil.rmtree(path)
     for program, words in WORDS.items():
         launcher = directory / program
-        launcher.write_text(LAUNCHER.format(program=program, words=words), "utf-8")
+        launcher.write_text(LAUNCHER.format(program=program, words=words))
         launcher.chmod(0o755)
 
 
@@ -110,12 +110,12 @@ class RackImage:
     @property
     def build(self) -> str:
         """The unique id of this build; overlay disks of another build would be corrupt on it."""
-        return (self.directory / "build").read_text("utf-8")
+        return (self.directory / "build").read_text()
 
 
 def packages(listing: Path = HERE / "packages.txt") -> list[str]:
     """Read the sorted names of the image's Debian packages; ``#`` starts a comment."""
-    lines = (line.split("#")[0].strip() for line in listing.read_text("utf-8").splitlines())
+    lines = (line.split("#")[0].strip() for line in listing.read_text().splitlines())
     return sorted({line for line in lines if line})
 
 
@@ -207,7 +207,7 @@ def ensure(
 
 def discard(unfinished: Path) -> None:
     """Delete an interrupted build, but refuse while anything is mounted inside it."""
-    mounts = Path("/proc/self/mountinfo").read_text("utf-8")
+    mounts = Path("/proc/self/mountinfo").read_text()
     if f" {unfinished}/" in mounts:
         raise RackError(
             f"an interrupted image build left mounts below {unfinished}",
@@ -259,7 +259,7 @@ def _build(image: RackImage, log: Path, say: Say, more: Sequence[str]) -> None:
         env=environment,
     )
     shutil.rmtree(root)
-    (image.directory / "build").write_text(str(uuid.uuid4()), "utf-8")
+    (image.directory / "build").write_text(str(uuid.uuid4()))
 
 
 def _extract(log: Path, directory: Path, packages: str) -> None:

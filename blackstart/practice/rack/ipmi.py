@@ -44,7 +44,7 @@ End = Callable[[], Awaitable[None]]
 
 async def start_emulators(topology: RackTopology, home: RackDirectory, program: Path) -> list[End]:
     """Start an emulator at each BMC's address (UDP port 623). Return functions that stop them."""
-    password = (home.secrets_directory / "bmc-password").read_text("utf-8")
+    password = (home.secrets_directory / "bmc-password").read_text()
     ends: list[End] = []
     for machine in topology.machines:
         show = partial(_stream_log, home.machine_files(machine.name).serial_log)
@@ -86,7 +86,7 @@ def write_emulator_files(directory: Path, machine: RackMachine, password: str, s
         ("chassis", program, 0o700),
     ):
         (directory / name).touch(mode=mode)
-        (directory / name).write_text(text, "utf-8")
+        (directory / name).write_text(text)
     return directory
 
 

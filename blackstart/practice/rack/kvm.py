@@ -33,7 +33,7 @@ def works(image: RackImage, cache: Path) -> bool:
 def load_measurement(file: Path) -> float | bool | None:
     """Return the cached measurement, or ``None`` if there is none since this computer booted."""
     try:
-        known = json.loads(file.read_text("utf-8"))
+        known = json.loads(file.read_text())
         return known["works"] if known["boot"] == _boot_id() else None
     except OSError, ValueError, KeyError, TypeError:
         return None
@@ -42,7 +42,7 @@ def load_measurement(file: Path) -> float | bool | None:
 def save_measurement(file: Path, found: float | bool) -> None:
     """Cache a measurement until the next reboot, which may change the kernel or the firmware."""
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(json.dumps({"boot": _boot_id(), "works": found}), "utf-8")
+    file.write_text(json.dumps({"boot": _boot_id(), "works": found}))
 
 
 def _boot_id() -> str:

@@ -236,7 +236,7 @@ def _saved_build(home: RackDirectory) -> str | None:
         or time.time() - home.saved_state_marker.stat().st_mtime > SAVED_FOR_S
     ):
         return None
-    return str(json.loads(home.saved_state_marker.read_text("utf-8"))["build"])
+    return str(json.loads(home.saved_state_marker.read_text())["build"])
 
 
 def _is_current(running: RunningRackRecord, topology: RackTopology, home: RackDirectory) -> bool:
@@ -301,7 +301,7 @@ def _wait_until_ready(
     if not (loaded or topology.is_container):
         with phases.phase("save state", "Saving the machines' state for the next start"):
             build = client.call("POST", "/save", timeout=entry.slowness * client.LONG_S)["build"]
-            home.saved_state_marker.write_text(json.dumps({"build": build}), "utf-8")
+            home.saved_state_marker.write_text(json.dumps({"build": build}))
     replace(entry, phase="ready").write()
 
 

@@ -99,4 +99,4 @@ def remove() -> None:
 
 
 def _is_directory_mounted() -> bool:
-    return f" {HANDLE.parent} " in Path("/proc/self/mounts").read_text("utf-8", errors="replace")
+    return f" {HANDLE.parent} " in Path("/proc/self/mounts").read_text(errors="replace")

@@ -85,7 +85,7 @@ def diagnose_silent_hosts(
 def _diagnose_machine(home: RackDirectory, machine: RackMachine) -> NotReadyReason:
     """Diagnose a machine from its serial console, because it accepts no login."""
     log = home.machine_files(machine.name).serial_log
-    text = log.read_text("utf-8", errors="replace") if log.exists() else ""
+    text = log.read_text(errors="replace") if log.exists() else ""
     lines = [line.strip() for line in _CONTROL.sub("", text).split("\n")]
     last = next((line for line in reversed(lines) if line), "")
     return NotReadyReason(
@@ -302,7 +302,7 @@ class _RackStartupTracker:
             self._worked_at = now
         for machine in self.topology.machines:
             log = self.home.machine_files(machine.name).serial_log
-            if log.exists() and "Kernel panic" in log.read_text("utf-8", errors="replace"):
+            if log.exists() and "Kernel panic" in log.read_text(errors="replace"):
                 raise RackMachineError(
                     f"{machine.name}: its kernel panicked", f"read the end of {log}"
                 )

@@ -355,7 +355,7 @@ async def serve(
     of_ups: Sequence[web.RouteDef] = (),
 ) -> list[web.AppRunner]:
     """Serve each machine's BMC at its own address, on port 443."""
-    password = (secrets / "bmc-password").read_text("utf-8")
+    password = (secrets / "bmc-password").read_text()
     runners = []
     for machine in topology.machines:
         tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)

@@ -67,7 +67,7 @@ def _test_functions(directory: Path) -> Iterator[tuple[str, str]]:
     running it.
     """
     for path in sorted(directory.glob("test_*.py")):
-        for name in _parse_test_names(path.read_text("utf-8")):
+        for name in _parse_test_names(path.read_text()):
             yield path.name, name
 
 

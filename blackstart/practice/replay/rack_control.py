@@ -74,7 +74,7 @@ def run(
             code = child.returncode if child is not None else None
             printed = _read_output(out), _read_output(err)
             log.parent.mkdir(parents=True, exist_ok=True)
-            with log.open("a", encoding="utf-8") as file:
+            with log.open("a") as file:
                 file.write(f"$ {shlex.join([module, *words])}\n{''.join(printed)}exit {code}\n")
     if late:
         raise Unproven(f"{module} {words[0]} did not end within {timeout_s:.0f} s")
@@ -161,7 +161,7 @@ def inventory_with_changes(
         part[last] = value
     directory.mkdir(parents=True, exist_ok=True)
     copy = directory / inventory.name
-    with copy.open("w", encoding="utf-8") as file:
+    with copy.open("w") as file:
         yaml.dump(document, file)
     return copy
 
@@ -228,7 +228,7 @@ class RackReplayEnvironment:
             done = self._run_module("blackstart", *words, timeout_s=VERIFY_S)
             if not output.exists():
                 raise Unproven(f"verify gave no decision: {_output_tail(done)}")
-            return parse_verify_result(json.loads(output.read_text("utf-8")))
+            return parse_verify_result(json.loads(output.read_text()))
 
     def drill(self, drill: IncidentDrill, declares: Changes, directory: Path) -> ReplayDrillResult:
         """Run a drill on the rack, and return its result.
@@ -252,7 +252,7 @@ class RackReplayEnvironment:
         made = [*directory.glob("*/summary.json")]
         if len(made) != 1:
             raise Unproven(f"{drill.scenario} left {len(made)} summaries: {_output_tail(done)}")
-        return parse_drill_summary(json.loads(made.pop().read_text("utf-8")))
+        return parse_drill_summary(json.loads(made.pop().read_text()))
 
     @property
     def _marker_host(self) -> str:

@@ -165,7 +165,7 @@ class ReplayRecordStore:
         """Write a file atomically."""
         path.parent.mkdir(parents=True, exist_ok=True)
         part = path.with_name(f"{path.name}.part")
-        with part.open("w", encoding="utf-8") as file:
+        with part.open("w") as file:
             file.write(f"{text}\n")
             file.flush()
             os.fsync(file.fileno())

@@ -82,7 +82,7 @@ def patch_allure_page(page: Path, *, single_file: bool) -> None:
 
     Raises ``ReportGenerationError`` if the page does not have the expected structure.
     """
-    text = page.read_text("utf-8")
+    text = page.read_text()
     text = SCRIPT.sub(lambda found: "" if _is_tracker_script(found[0]) else found[0], text)
     first = POLICY.format(OWN if single_file else f"'self' {OWN}")
     first += NARROW_SCREENS
@@ -97,7 +97,7 @@ def patch_allure_page(page: Path, *, single_file: bool) -> None:
         raise _unusable_page_error(f"it would load {loaded.elsewhere[0]} from another server")
     if single_file and not _waits_for_embedded_data("".join(loaded.inline)):
         raise _unusable_page_error("the page's data is not where expected, so it would stay empty")
-    page.write_text(text, "utf-8")
+    page.write_text(text)
 
 
 def _waits_for_embedded_data(inline_scripts: str) -> bool:
@@ -299,7 +299,7 @@ def _drill_urls_in_allure(results: Path, made: Path) -> Mapping[str, str]:
 
     Allure names a result by the MD5 of its ``uuid``.
     """
-    text = (made / PAGE).read_text("utf-8")
+    text = (made / PAGE).read_text()
     found = {}
     for result in results_in(results):
         drill = drill_of(result)
@@ -319,7 +319,7 @@ def _may_replace_folder(out: Path) -> bool:
     index = out / INDEX
     if not index.exists():
         return not any(out.iterdir())
-    text = index.read_text("utf-8", "replace")
+    text = index.read_text(errors="replace")
     return any(mark in text for mark in REPORTS)
 
 

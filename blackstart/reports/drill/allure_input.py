@@ -61,7 +61,7 @@ def stage_results(
             if history_id(result) in by_id:  # the same test on another site is not a retry
                 result["parameters"].append({"name": "drill", "value": name})
             by_id[history_id(result)] = latest[name]
-            file.write_text(mask_record(json.dumps(result)), "utf-8")
+            file.write_text(mask_record(json.dumps(result)))
         elif name in readable:
             file.unlink()
     for file, result in by_file.items():
@@ -138,5 +138,5 @@ def stage_metrics(latest: Mapping[str, LatestDrillResult], staged: Path) -> dict
             unit = "" if workload else "s"
             metrics[key] = {"title": title, "unit": unit, "better": "lower", "group": group}
             groups.setdefault(group, {"title": group.capitalize()})
-    (staged / "recovery-perf.json").write_text(json.dumps(samples), "utf-8")
+    (staged / "recovery-perf.json").write_text(json.dumps(samples))
     return {"groups": groups, "metrics": metrics}

@@ -180,13 +180,13 @@ def allure_launch_command(*, retry: bool = True) -> list[str]:
     )
     with suppress(OSError):
         if missing and not retry and 0 <= time.time() - failure.stat().st_mtime < RETRY_AFTER_S:
-            raise ReportGenerationError(failure.read_text("utf-8", "replace"))
+            raise ReportGenerationError(failure.read_text(errors="replace"))
     node = find_node(with_npm=missing)
     try:
         return [str(node.node), str(ensure_allure_installed(node, cache))]
     except ReportGenerationError as error:
         with suppress(OSError):
-            failure.write_text(str(error), "utf-8")
+            failure.write_text(str(error))
         raise
 
 

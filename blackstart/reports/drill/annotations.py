@@ -106,7 +106,7 @@ def add_annotations(body: Element, directory: Path) -> None:
             SubElement(body, "h2").text = f"Attachment: {attachment.name}"
             file = directory / FOLDER / attachment.file
             if attachment.is_text and file.is_file():
-                text = file.read_text("utf-8", "replace")
+                text = file.read_text(errors="replace")
                 excerpt = text if len(text) <= EXCERPT else f"{text[:EXCERPT]}..."
                 SubElement(SubElement(body, "p"), "code").text = excerpt
             paragraph(body, f"In the drill's directory: {FOLDER}/{attachment.file}", "faint")

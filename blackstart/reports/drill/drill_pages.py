@@ -35,10 +35,10 @@ def update_drill_pages(directories: Iterable[Path], folder: Path) -> None:
         name = f"{directory.name}.html"
         stamps[name] = f"{version} {drill_stamp(directory)}"
         if name not in existing or written.get(name) != stamps[name]:
-            (folder / name).write_text(_render(directory), "utf-8")
+            (folder / name).write_text(_render(directory))
     for name in (existing & written.keys()) - stamps.keys():
         (folder / name).unlink(missing_ok=True)
-    (folder / _STAMPS).write_text(json.dumps(stamps), "utf-8")
+    (folder / _STAMPS).write_text(json.dumps(stamps))
 
 
 def _render(directory: Path) -> str:

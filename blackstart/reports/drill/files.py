@@ -36,7 +36,7 @@ def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
         remedy = missing_dependency_error(error)
         if remedy is None:
             raise
-        (recorded.directory / NO_PICTURES).write_text(f"{remedy}\n", "utf-8")
+        (recorded.directory / NO_PICTURES).write_text(f"{remedy}\n")
         return
     except (ImportError, RuntimeError) as error:
         # NumPy refuses to load on an old CPU model, such as a virtual machine's kvm64.

@@ -176,7 +176,7 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
         shown = directory.relative_to(here) if directory.is_relative_to(here) else directory
         yield LabelledOutputLine("evidence", str(shown), brief=summary.verdict is not Verdict.PASS)
     if (directory / NO_PICTURES).exists():
-        why = (directory / NO_PICTURES).read_text("utf-8").strip()
+        why = (directory / NO_PICTURES).read_text().strip()
         yield LabelledOutputLine("pictures", f"not drawn: {why}")
     yield LabelledOutputLine("next", _next_step(recorded, summary), brief=_needs_retest(summary))
 

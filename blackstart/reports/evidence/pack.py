@@ -312,7 +312,7 @@ def verify_signature(
     with TemporaryDirectory() as scratch:
         held, allowed = Path(scratch, "signature"), Path(scratch, "allowed_signers")
         held.write_bytes(signature)
-        allowed.write_text(decode(signers.read_bytes(), "replace").replace("\r\n", "\n"), "utf-8")
+        allowed.write_text(decode(signers.read_bytes(), "replace").replace("\r\n", "\n"))
         for time in _verify_time_options(at):
             given = ["-f", str(allowed), "-s", str(held), *time]
             found = _run_ssh_keygen(["find-principals", *given], b"", CHECK_S)

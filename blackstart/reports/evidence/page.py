@@ -90,7 +90,7 @@ def page(
     add_annotations(body, recorded.directory)
     for heading, file in service_logs(recorded.directory).items():
         SubElement(body, "h2").text = heading
-        SubElement(SubElement(body, "p"), "code").text = file.read_text("utf-8", "replace")
+        SubElement(SubElement(body, "p"), "code").text = file.read_text(errors="replace")
     table(body, "Gaps", (), [(gap,) for gap in describe_gaps([summary])])
     table(body, service_times.TITLE, service_times.COLUMNS, service_times.table_rows(summary))
     for item in summary.invariants:

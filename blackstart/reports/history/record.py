@@ -56,7 +56,7 @@ def note_missed(drills: Path, site: str, run: MissedScheduledRun) -> None:
     """Record a missed run. Raises ``OSError``."""
     file = missed_runs_file(drills, site)
     private_directory(file.parent)
-    with file.open("a", encoding="utf-8") as held:
+    with file.open("a") as held:
         private_file(held.fileno(), file.parent)
         held.write(f"{mask_record(run.model_dump_json())}\n")
         held.flush()
@@ -67,7 +67,7 @@ def missed_runs(drills: Path, site: str) -> tuple[MissedScheduledRun, ...]:
     """Return the missed runs, oldest first, skipping damaged lines."""
     found: list[MissedScheduledRun] = []
     try:
-        lines = missed_runs_file(drills, site).read_text("utf-8", "replace").splitlines()
+        lines = missed_runs_file(drills, site).read_text(errors="replace").splitlines()
     except OSError:
         return ()
     for line in lines:

@@ -47,7 +47,7 @@ def append_to_log(run: RunSettings, line: str) -> None:
     """Print a line, and add it to the log that the first half has begun."""
     echo(mask(line))
     if run.is_published:
-        with suppress(OSError), (run.reports / DRILL_LOG).open("a", encoding="utf-8") as log:
+        with suppress(OSError), (run.reports / DRILL_LOG).open("a") as log:
             log.write(f"{mask(line)}\n")
 
 

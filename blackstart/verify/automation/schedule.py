@@ -175,7 +175,7 @@ def read_schedule(file: Path) -> DrillSchedule:
     """Read the schedule from a service file. Raises ``UsageError``."""
     name = file.stem.removeprefix(PREFIX)
     try:
-        lines = file.read_text("utf-8").splitlines()
+        lines = file.read_text().splitlines()
     except FileNotFoundError as error:
         raise UsageError(
             f"there is no schedule '{name}'; see: {blackstart_command('schedule list')}"

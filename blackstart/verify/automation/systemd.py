@@ -85,7 +85,7 @@ def install_timer(unit: str, service_text: str, timer_text: str) -> None:
     try:
         for file, text in zip(files, (service_text, timer_text), strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)
-            file.write_text(text, "utf-8")
+            file.write_text(text)
         systemctl("daemon-reload")
         _reset_unit_state(unit)  # earlier units of this name may have been deleted by hand
         systemctl("enable", "--now", files[1].name)

@@ -89,7 +89,7 @@ class VerifyTarget:
         file = self.file
         if self.named is not None:
             file = str(scratch / "inventory.yaml")
-            Path(file).write_text(self.named.text, "utf-8")
+            Path(file).write_text(self.named.text)
             yield from (word for host in self.named.here for word in ("--here", host))
         yield from ("--inventory", file)
 
@@ -248,7 +248,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
 
 def _observation_options(request: HostObservationRequest, output: Path) -> list[str]:
     file = output.with_name("observe.json")
-    file.write_text(request.model_dump_json(), "utf-8")
+    file.write_text(request.model_dump_json())
     return ["-p", "blackstart.plugin.observations", f"--observe={file}", f"--observations={output}"]
 
 

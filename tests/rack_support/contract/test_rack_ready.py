@@ -18,7 +18,7 @@ def nodes(home: Path, made: Cluster, token: str = TOKEN) -> str:
     """What the program's own function ``nodes`` prints of a member."""
     (home / "ca.crt").write_bytes(made.authority.ca.read_bytes())
     (home / "k3s-token").write_text(token)
-    (function,) = re.findall(r"(?ms)^nodes\(\) \{.*?^\}", READY.read_text("utf-8"))
+    (function,) = re.findall(r"(?ms)^nodes\(\) \{.*?^\}", READY.read_text())
     script = f"here={home} each=5\n{function.replace(':6443', f':{made.port}')}\nnodes $1\n"
     done = subprocess.run(
         ["bash", "-c", script, "ready", made.members["k3s1"]],

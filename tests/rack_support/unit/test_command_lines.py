@@ -36,7 +36,7 @@ def test_machine_without_kvm_boots_with_one_cpu_and_enables_the_others_in_init()
     kernel, other = (words(kvm=kvm)[words(kvm=kvm).index("-append") + 1] for kvm in (False, True))
     assert "maxcpus=1" in kernel.split()
     assert "maxcpus" not in other
-    init = (Path(image.__file__).parent / "recipe/init").read_text("utf-8")
+    init = (Path(image.__file__).parent / "recipe/init").read_text()
     assert 'echo 1 >"$processor"' in init.split("insmod")[0], "else it would keep only one"
 
 

@@ -11,7 +11,7 @@ UNITS = sorted(
     path
     for tree in (files.TREES, guests.STANDINS)
     for path in tree.rglob("*.service")
-    if "[Install]" in path.read_text("utf-8")
+    if "[Install]" in path.read_text()
 )
 """Those that start with a machine or guest."""
 
@@ -25,5 +25,5 @@ def test_rack_machines_have_a_default_systemd_start_timeout_of_one_hour(tmp_path
 @pytest.mark.parametrize("path", UNITS, ids=[path.name for path in UNITS])
 def test_no_rack_unit_has_a_start_timeout_below_one_hour(path: Path) -> None:
     """It would be killed and started again for ever, and the rack never be ready."""
-    own = re.findall(r"(?m)^TimeoutStartSec=(.*)$", path.read_text("utf-8"))
+    own = re.findall(r"(?m)^TimeoutStartSec=(.*)$", path.read_text())
     assert all(limit == "infinity" or int(limit) >= 3600 for limit in own)

@@ -43,7 +43,7 @@ def composed(secrets: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 def configuration(composed: Path, guest: RackGuest) -> dict[str, str]:
     kind = "qemu-server" if guest.kind == "qemu" else "lxc"
     nodes = composed / guest.node / "root" / datacenter.CONFIG / "nodes"
-    text = (nodes / guest.node / kind / f"{guest.vmid}.conf").read_text("utf-8")
+    text = (nodes / guest.node / kind / f"{guest.vmid}.conf").read_text()
     return dict(line.split(": ", 1) for line in text.splitlines())
 
 
@@ -178,7 +178,7 @@ def test_seeded_dns_zones_are_valid_and_consistent(composed: Path) -> None:
 def test_seeded_network_mounts_use_ip_addresses_and_never_block_the_boot(composed: Path) -> None:
     nas = corosync.quorum_device_host(PVE)
     for node in corosync.nodes(PVE):
-        lines = (composed / node.name / "root/etc/fstab").read_text("utf-8").splitlines()
+        lines = (composed / node.name / "root/etc/fstab").read_text().splitlines()
         mounts = [line.split() for line in lines if " nfs " in line]
         assert [mount[1] for mount in mounts] == ["/mnt/nas/vms", "/mnt/nas/backups"]
         for source, point, _, options, *_ in mounts:
@@ -190,7 +190,7 @@ def test_seeded_network_mounts_use_ip_addresses_and_never_block_the_boot(compose
 
 def test_node_hostname_never_resolves_to_loopback(composed: Path) -> None:
     for machine in PVE.machines:
-        for line in (composed / machine.name / "root/etc/hosts").read_text("utf-8").splitlines():
+        for line in (composed / machine.name / "root/etc/hosts").read_text().splitlines():
             assert not (line.startswith("127.") and machine.name in line)
 
 
@@ -248,7 +248,7 @@ def test_k3s_guest_is_seeded_with_all_files_of_the_stand_in(composed: Path) -> N
     assert {"__init__.py", "__main__.py", "server.py"} <= names
     for name in names:
         shipped = on_disk(composed, by_name("k3s1"), f"usr/lib/blackstart-rack/k3s/{name}")
-        assert shipped == (package / name).read_text("utf-8")
+        assert shipped == (package / name).read_text()
 
 
 @pytest.mark.parametrize("guest", PVE.guests, ids=lambda guest: guest.name)
@@ -419,7 +419,7 @@ def test_a_new_site_has_a_backup_of_every_guest_and_of_its_configuration(compose
         (day,) = (store / "etc-pve" / node.name).iterdir()
         with tarfile.open(day / "etc-pve.tar") as archive:
             held = {entry.name for entry in archive if entry.isfile()}
-            for line in (day / "MANIFEST").read_text("utf-8").splitlines():
+            for line in (day / "MANIFEST").read_text().splitlines():
                 digest, name = line.split("  ")
                 content = archive.extractfile(name)
                 assert content is not None

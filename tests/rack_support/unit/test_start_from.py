@@ -44,7 +44,7 @@ def test_guest_start_script_succeeds_only_if_the_guest_ends_up_running(
     (tmp_path / "autostart/dns1.xml").write_text("<source dir='/var/lib/dns1.raw'/>")
     (tmp_path / "state").write_text(domain.before)
     program(programs, "virsh", VIRSH.format(home=tmp_path, then=domain.then, code=domain.code))
-    script = PROGRAM.read_text("utf-8").replace("/etc/libvirt/lxc", str(tmp_path))
+    script = PROGRAM.read_text().replace("/etc/libvirt/lxc", str(tmp_path))
     words = ["sh", "-c", script, "start-from", "/mnt/nas/vms"]
     done = subprocess.run(words, timeout=20, check=False)
     assert done.returncode == ended

@@ -101,7 +101,7 @@ class Look:
     @classmethod
     def all(cls, path: Path) -> tuple[Look, ...]:
         """Every case of a file. Raises ``ValueError`` for a file that is none."""
-        return tuple(cls._of(path, text) for text in path.read_text("utf-8").split("\n====\n"))
+        return tuple(cls._of(path, text) for text in path.read_text().split("\n====\n"))
 
     @classmethod
     def _of(cls, path: Path, text: str) -> Look:

@@ -109,7 +109,7 @@ def _seed(disk: Path, topology: RackTopology) -> None:
 
 def _inventory(names: tuple[str, ...], secrets: Path) -> dict[str, Any]:
     """What the rack's inventory says of these guests and of their node."""
-    text = re.sub(r" rack:(?=\S)", f" file:{secrets}/", RACK.read_text("utf-8"))
+    text = re.sub(r" rack:(?=\S)", f" file:{secrets}/", RACK.read_text())
     whole = YAML(typ="safe", pure=True).load(text)
 
     def theirs(parts: dict[str, Any]) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from pathlib import Path
 from blackstart.practice.rack.topology import RackMachine, RackTopology
 from tests.support.rack.command import on
 
-TEXT = Path(__file__).with_name("fingerprint.sh").read_text("utf-8")
+TEXT = Path(__file__).with_name("fingerprint.sh").read_text()
 BOUND_S = 300.0
 AGED_S = 30
 """Processes that are younger come and go."""

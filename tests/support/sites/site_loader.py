@@ -122,7 +122,7 @@ def _take(
     tables: dict[str, list[str]],
     said: dict[str, ScriptSectionOutput],
 ) -> None:
-    text = "\n" + path.read_text("utf-8")
+    text = "\n" + path.read_text()
     for word, value in own.items():
         text = text.replace(word, value)
     head, *parts = text.split("\n== ")

@@ -106,4 +106,4 @@ omapi-key omapi_key;
 
 def recorded(name: str) -> str:
     """The text of one recorded file."""
-    return (RECORDED / name).read_text("utf-8")
+    return (RECORDED / name).read_text()

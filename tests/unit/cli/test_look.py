@@ -38,7 +38,7 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
     said["content"] = ScriptSectionOutput(error="no answer within 8 s of orion")
     names = build_pseudonyms(said, ["orion", "lyra"], "smallville.example")
     path = tmp_path_factory.mktemp("look") / "host.look"
-    path.write_text(HEAD.format(check="CHECK") + format_capture(said, names), "utf-8")
+    path.write_text(HEAD.format(check="CHECK") + format_capture(said, names))
     return path
 
 

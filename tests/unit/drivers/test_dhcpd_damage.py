@@ -95,7 +95,7 @@ def check_flip(original: str, read: Reader, position: int, value: int) -> None:
     raw = bytearray(original.encode())
     position %= len(raw)
     raw[position] = value
-    damaged = raw.decode("utf-8", "replace")
+    damaged = raw.decode(errors="replace")
     found, before = answer(read, damaged), undamaged(read, original)
     if found is None:
         return

@@ -282,6 +282,6 @@ def test_what_was_pasted_with_it_is_named(tmp_path: Path) -> None:
     text = path.read_text()
     path.write_text(f"```yaml\n{text}```\n")
     assert ":1: ``` is a Markdown code fence" in refusal(path)
-    path.write_text(text.replace("token: ", "token:\u00a0"), "utf-8")
+    path.write_text(text.replace("token: ", "token:\u00a0"))
     assert "U+00A0 (no-break space)" in refusal(path)
     assert TOKEN not in refusal(path)

@@ -167,6 +167,6 @@ def test_nobody_is_told_to_install_blackstart_by_its_name() -> None:
         f"{file.relative_to(ROOT)}: {found[0]}"
         for file in files
         if file.is_file() and file != Path(__file__)
-        for found in BY_NAME.finditer(file.read_text("utf-8", errors="replace"))
+        for found in BY_NAME.finditer(file.read_text(errors="replace"))
     ]
     assert not told

@@ -129,7 +129,7 @@ class TwinServiceObserver:
         arguments = [str(int(self.limit_s + paced(900)))]
         arguments += (f"cgroup={it.cgroup}" for it in subjects)
         arguments += (f"path={it}" for it in sorted(self.paths) if started)
-        program = shlex.quote(Path(__file__).with_name("observer.pl").read_text("utf-8"))
+        program = shlex.quote(Path(__file__).with_name("observer.pl").read_text())
         observe = SH(
             "observe", DIRECTORY=DIRECTORY, PROGRAM=program, ARGUMENTS=shlex.join(arguments)
         )

@@ -64,7 +64,7 @@ def agent_modules(package: str = _PACKAGE) -> dict[str, str]:
     sources: dict[str, str] = {}
 
     def add(module: str) -> None:
-        source = (_ROOT / f"{module.replace('.', '/')}.py").read_text("utf-8")
+        source = (_ROOT / f"{module.replace('.', '/')}.py").read_text()
         for imported in _IMPORT.findall(source):
             if imported not in sources:
                 add(imported)

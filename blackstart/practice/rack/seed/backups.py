@@ -53,7 +53,7 @@ def write_guest_backup(
         disk, configuration = Path(scratch) / "disk", Path(scratch) / "GUEST.conf"
         disk.mkdir()
         guests.write_guest_files(topology, guest, secrets, disk)
-        configuration.write_text(datacenter.guest_configuration(topology, guest), "utf-8")
+        configuration.write_text(datacenter.guest_configuration(topology, guest))
         words = ["tar", "--create", "--zstd", "--file", str(file), "--xattrs"]
         # The configuration first, so that it can be read without the rest.
         words += ["--xattrs-include=*", "--exclude=./work", "--directory", scratch]
@@ -71,4 +71,4 @@ def _archive_etc_pve(config: Path, directory: Path) -> None:
         for path in sorted(config.rglob("*"))
         if path.is_file() and not path.is_symlink()
     ]
-    (directory / "MANIFEST").write_text("".join(sums), "utf-8")
+    (directory / "MANIFEST").write_text("".join(sums))

@@ -32,7 +32,7 @@ def machine_id(topology: RackTopology, name: str) -> str:
 def write(path: Path, content: str, mode: int = 0o644) -> None:
     """Write a text file, creating its parent directories."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(content, encoding="utf-8")
+    path.write_text(content)
     path.chmod(mode)
 
 
@@ -156,6 +156,6 @@ def install_ssh_keys(secrets: Path, name: str, root: Path) -> None:
         "HostKey /etc/ssh/ssh_host_ed25519_key\n",
     )
     authorized = root / "root/.ssh/authorized_keys"
-    write(authorized, (secrets / "id_ed25519.pub").read_text("utf-8"), mode=0o600)
+    write(authorized, (secrets / "id_ed25519.pub").read_text(), mode=0o600)
     authorized.parent.chmod(0o700)
     (root / "root").chmod(0o700)

@@ -169,7 +169,7 @@ def _write_k3s_files(topology: RackTopology, guest: RackGuest, secrets: Path, ro
         shutil.copyfile(secrets / name, tls / target)
         (tls / target).chmod(mode)
     tokens = "".join(
-        f"{(secrets / name).read_text('utf-8').strip()},{user},{number}\n"
+        f"{(secrets / name).read_text().strip()},{user},{number}\n"
         for number, (name, user) in enumerate(K3S_USERS.items(), start=1)
     )
     base.write(root / K3S / "cred/tokens.csv", tokens, mode=0o600)

@@ -49,7 +49,7 @@ def write_hypervisor_files(
     for shipped in shipping.cluster_files(secrets, topology):
         files.write_shipped_file(shipped, root / datacenter.CONFIG)
     shutil.copyfile(secrets / "ca.crt", root / guests.PROGRAMS / "ca.crt")
-    token = (secrets / "k3s-token").read_text("utf-8")
+    token = (secrets / "k3s-token").read_text()
     base.write(root / guests.PROGRAMS / "k3s-token", token, mode=0o600)
     expected = "".join(
         f"{guest.vmid} {guest.name} {guest.address} {guest.role}\n"
@@ -82,7 +82,7 @@ def nas_mount_points(topology: RackTopology) -> list[str]:
 def add_nas_fstab_entries(topology: RackTopology, root: Path) -> None:
     """Add fstab entries that mount every export of the NAS below ``/mnt/nas``."""
     server = corosync.quorum_device_host(topology).address
-    with (root / "etc/fstab").open("a", encoding="utf-8") as fstab:
+    with (root / "etc/fstab").open("a") as fstab:
         for store in STORES:
             fstab.write(f"{server}:/export/{store} /mnt/nas/{store} nfs {NFS_OPTIONS} 0 0\n")
             (root / "mnt/nas" / store).mkdir(parents=True)

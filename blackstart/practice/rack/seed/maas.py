@@ -20,7 +20,7 @@ def initial_settings(topology: RackTopology, secrets: Path) -> InitialMaasSettin
     """Return the initial settings of the MAAS stand-in: DHCP range, names and keys."""
 
     def read_secret(name: str) -> str:
-        return (secrets / name).read_text("utf-8").strip()
+        return (secrets / name).read_text().strip()
 
     return InitialMaasSettings(
         pool=POOL,

@@ -60,7 +60,7 @@ def find_site_of_timer(inventory_file: Path) -> str | None:
     argument = f" {quote_argument(f'--inventory={inventory_file}')} "
     for file in systemd.unit_directory().glob(f"{watch_unit('*')}.service"):
         with suppress(OSError, UnicodeDecodeError):
-            if argument in file.read_text("utf-8"):
+            if argument in file.read_text():
                 return file.stem.partition("@")[2]
     return None
 
@@ -68,7 +68,7 @@ def find_site_of_timer(inventory_file: Path) -> str | None:
 def installed_directory(site: str) -> Path | None:
     """Return the working directory of a site's watch service, or ``None`` if there is none."""
     try:
-        lines = systemd.unit_files(watch_unit(site))[0].read_text("utf-8").splitlines()
+        lines = systemd.unit_files(watch_unit(site))[0].read_text().splitlines()
     except OSError, UnicodeDecodeError:
         return None
     values = (it.removeprefix(_DIRECTORY_KEY) for it in lines if it.startswith(_DIRECTORY_KEY))
