@@ -1,7 +1,6 @@
 """Handle the host states that a check needs, and that were not read or only in part."""
 
 from collections.abc import Mapping
-from types import MappingProxyType
 
 from blackstart.errors import Unproven
 from blackstart.model.hosts.boot import HostBootFacts
@@ -10,7 +9,7 @@ from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.scope import ENTERING_DISABLED
 from blackstart.observe.hoststate.model import HostState
 
-STATES_DISABLED: Mapping[str, HostState] = MappingProxyType({})
+STATES_DISABLED: Mapping[str, HostState] = frozendict()
 """The value of ``host_states`` with ``--no-state``. Checks recognise it by its identity."""
 _NO_STATE = FindingRootCause(
     "--no-state",

@@ -8,7 +8,6 @@ again for it.
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
-from types import MappingProxyType
 
 from blackstart.copies.rehearsal.model import (
     HostRestoreCapacity,
@@ -125,7 +124,7 @@ def plan(  # noqa: PLR0913 - the last two are optional
     graph: BootGraph,
     rooms: Sequence[HostRestoreCapacity],
     ids: Iterator[int],
-    silent: Mapping[str, str] = MappingProxyType({}),
+    silent: Mapping[str, str] = frozendict(),
     *,
     spare: Collection[str] = (),
 ) -> RehearsalPlan:

@@ -25,7 +25,8 @@ Sets = Mapping[str, list[Any] | None]
 
 TERSE = "terse "
 """The prefix of a ruleset that was too large to list with the elements of its sets."""
-_ABSENT, _UNKNOWN = object(), object()
+_ABSENT = sentinel("_ABSENT")
+_UNKNOWN = sentinel("_UNKNOWN")
 """Sentinels for a field that this kind of packet lacks, and for one that is not modelled."""
 _VERDICTS: Mapping[str, Action] = {
     "accept": "accept",

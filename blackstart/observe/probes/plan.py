@@ -7,7 +7,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
-from types import MappingProxyType
 from urllib.parse import urlsplit
 
 from blackstart.drivers.base import CommandRunner, Tunnel
@@ -46,7 +45,7 @@ def probes_for(  # noqa: PLR0913
     inventory: Inventory,
     resolve_path: ResolvePath,
     runner: CommandRunner,
-    tunnels: Mapping[str, Tunnel] = MappingProxyType({}),
+    tunnels: Mapping[str, Tunnel] = frozendict(),
     maas_controllers: Callable[[], Iterable[MaasRackController]] | None = None,
     *,
     unpingable: Collection[str] = (),

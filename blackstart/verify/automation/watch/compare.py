@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
-from types import MappingProxyType
 
 from blackstart.model.hosts.races import RACES
 from blackstart.model.results.finding import CAME_BACK, Finding, Severity
@@ -47,7 +46,7 @@ def compare_findings(
     findings: Sequence[Finding],
     accept: Sequence[Acceptance],
     today: date,
-    closed_by: Mapping[tuple[str, str], str] = MappingProxyType({}),
+    closed_by: Mapping[tuple[str, str], str] = frozendict(),
 ) -> FindingChanges:
     """Classify each finding as new, fixed or unchanged, compared with those already ``reported``.
 
