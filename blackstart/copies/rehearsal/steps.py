@@ -31,6 +31,7 @@ from blackstart.copies.rehearsal.undo import (
 from blackstart.linux import dhcp_server
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.hypervisors.guest_tools import Vmid
+from blackstart.model.values.shell import to_shell
 
 RESTORE_BOUND_S = 12 * 3600
 NOT_RESTORED, NOT_STARTED = "blackstart: not restored", "blackstart: not started"
@@ -233,7 +234,7 @@ class StartRestoredGuestStep(FaultStep):
         file = self._config_file
         # Only keys are shown: a value may hold a secret.
         allowed = allowed_lines_pattern(self.tool)
-        unlisted = f"{{ lines=$(LC_ALL=C grep -avxE '{allowed}' {file}); [ $? = 1 ]; }}"
+        unlisted = to_shell(t"{{ lines=$(LC_ALL=C grep -avxE {allowed} {file:raw}); [ $? = 1 ]; }}")
         keys = "$(printf '%s\\n' \"$lines\" | sed 's/[:= ].*//' | paste -sd,)"
         checks = (
             (
@@ -288,12 +289,13 @@ class StartRestoredGuestStep(FaultStep):
                 edits.append(f"/^{key}:/{{s/,{part}=[^,]*//;s/: {part}=[^,]*,?/: /;/: $/d}}")
         if not options:
             return self._edit_config_command(*edits)
-        return (
-            f"{self._edit_config_command(*edits)} && "
-            f"keys=$(cut -d: -f1 {self._config_file} "
-            f"| grep -xE '{'|'.join(options)}' | paste -sd,) && "
-            f'{{ [ -z "$keys" ] || {self.tool} set {self.vmid} --delete "$keys" >/dev/null; }} && '
-            f"{self._edit_config_command()}"
+        return to_shell(
+            t"{self._edit_config_command(*edits):raw} && "
+            t"keys=$(cut -d: -f1 {self._config_file:raw} "
+            t"| grep -xE {'|'.join(options)} | paste -sd,) && "
+            t'{{ [ -z "$keys" ] || {self.tool:raw} set {self.vmid:raw} '
+            t'--delete "$keys" >/dev/null; }} && '
+            t"{self._edit_config_command():raw}"
         )
 
     def _edit_config_command(self, *edits: str) -> str:
@@ -303,9 +305,9 @@ class StartRestoredGuestStep(FaultStep):
         could outlive it, whereas a truncated configuration is still recognised by the claim file.
         """
         script, file = ";".join(["/^[[]/,$d", *edits]), self._config_file
-        return (
-            f"text=$(sed -E '{script}' {file}) && "
-            f"""{{ [ "$text" = "$(cat {file})" ] || printf '%s\\n' "$text" >{file}; }}"""
+        return to_shell(
+            t"text=$(sed -E {script} {file:raw}) && "
+            t"""{{ [ "$text" = "$(cat {file:raw})" ] || printf '%s\\n' "$text" >{file:raw}; }}"""
         )
 
     def _list_volumes_command(self) -> str:
@@ -324,10 +326,10 @@ class StartRestoredGuestStep(FaultStep):
         """
         vmid = self.vmid
         named = f"[^:/]+:(({vmid}/)?(vm|subvol)-{vmid}-[^/]+|pm-[0-9a-f]+_{vmid})"
-        return (
-            f"grep -avxE '{named}' | (while read -r volume; do timeout -k 5 {LIST_BOUND_S} "
-            f'pvesm list "${{volume%%:*}}" --vmid {vmid} </dev/null | cut -d" " -f1 | '
-            'grep -qxF -e "$volume" || exit 1; done)'
+        return to_shell(
+            t"grep -avxE {named} | (while read -r volume; do timeout -k 5 {LIST_BOUND_S:raw} "
+            t'pvesm list "${{volume%%:*}}" --vmid {vmid:raw} </dev/null | cut -d" " -f1 | '
+            t'grep -qxF -e "$volume" || exit 1; done)'
         )
 
     def active(self) -> str:

@@ -14,6 +14,7 @@ from pydantic import Field
 
 from blackstart.model.faults.steps import PATIENCE_S, UndoStep
 from blackstart.model.hypervisors.guest_tools import Vmid
+from blackstart.model.values.shell import to_shell
 
 Mark = Annotated[str, Field(pattern=r"^blackstart-copy-[a-z0-9-]{1,60}$")]
 OwnBridge = Annotated[str, Field(pattern=r"^bsr[a-z0-9]{1,10}$")]
@@ -75,13 +76,14 @@ class DestroyRestoredGuestStep(UndoStep):
         systemd runs it, because deleting disks may outlast the caller's timeout.
         """
         unit = self._destroy_unit
-        return (
-            f"if {self._copy_exists_test()}; then {self.under_way()} || "
-            "systemd-run --quiet --collect "
-            f"--unit={unit} --property=RuntimeMaxSec={DESTROY_BOUND_S} sh -c '{self.by_hand()}'; "
-            f"timeout --foreground {PATIENCE_S} "
-            f"sh -c 'while {self.under_way()}; do sleep 1; done'; fi; "
-            f"{self._remove_claim_command()} || {self.under_way()}"
+        return to_shell(
+            t"if {self._copy_exists_test():raw}; then {self.under_way():raw} || "
+            t"systemd-run --quiet --collect "
+            t"--unit={unit:raw} --property=RuntimeMaxSec={DESTROY_BOUND_S:raw} "
+            t"sh -c {self.by_hand()}; "
+            t"timeout --foreground {PATIENCE_S:raw} "
+            t"sh -c 'while {self.under_way():raw}; do sleep 1; done'; fi; "
+            t"{self._remove_claim_command():raw} || {self.under_way():raw}"
         )
 
     def by_hand(self) -> str:

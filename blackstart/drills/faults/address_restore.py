@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from blackstart.model.faults.steps import LeftoverCheck, UndoStep
+from blackstart.model.values.shell import to_shell
 
 _IPV4 = r"[0-9]{1,3}(\.[0-9]{1,3}){3}"
 Device = Annotated[str, Field(pattern=r"^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$")]
@@ -35,10 +36,10 @@ class RestoreAddressStep(UndoStep):
         return f"{self.proof()} || {{ {self.by_hand()}; }}"
 
     def by_hand(self) -> str:
-        device = f"dev '{self.device}'"
-        route = (
-            f"[ -z '{self.gateway}' ] || ip -4 route show default | grep -q . || "
-            f"ip -4 route add default via '{self.gateway}' {device}"
+        device = to_shell(t"dev {self.device}")
+        route = to_shell(
+            t"[ -z {self.gateway} ] || ip -4 route show default | grep -q . || "
+            t"ip -4 route add default via {self.gateway} {device:raw}"
         )
         return (
             f"ip link set {device} up; {self._has_address} || "
@@ -54,8 +55,9 @@ class RestoreAddressStep(UndoStep):
 
     def leftover_check(self) -> LeftoverCheck:
         """Search for the address without a lifetime; before the fault, it had one."""
+        address = f" {self.address} "
         return LeftoverCheck(
-            f"ip -4 -o address show dev '{self.device}' permanent | grep -oF ' {self.address} '",
+            to_shell(t"ip -4 -o address show dev {self.device} permanent | grep -oF {address}"),
             f"the undo added {{}} to {self.device}; that address has no lease, and lasts only "
             "until the next boot",
             "reserve it on the DHCP server; before the retest, renew the lease as root: {command}",
@@ -63,4 +65,5 @@ class RestoreAddressStep(UndoStep):
 
     @property
     def _has_address(self) -> str:
-        return f"ip -4 -o address show dev '{self.device}' | grep -qF ' {self.address} '"
+        address = f" {self.address} "
+        return to_shell(t"ip -4 -o address show dev {self.device} | grep -qF {address}")

@@ -11,6 +11,7 @@ from blackstart.model.faults.deadman import RUN
 from blackstart.model.faults.service_target import Namespace
 from blackstart.model.faults.steps import PATIENCE_S, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit
+from blackstart.model.values.shell import to_shell
 
 CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
 ContainerName = Annotated[str, Field(pattern=CONTAINER_NAME)]
@@ -25,7 +26,7 @@ score. Without INVOCATION_ID, conmon moves to a scope of its own."""
 
 def inspect_command(container: str, template: str, engine: str = "docker") -> str:
     """Return the command that prints a Go template for a container."""
-    return f"{engine} inspect --type container --format '{template}' '{container}'"
+    return to_shell(t"{engine:raw} inspect --type container --format {template} {container}")
 
 
 def _boot_ignores_stop(container: str, engine: str = "docker") -> str:
@@ -46,7 +47,7 @@ class StartContainerStep(UndoStep):
         return f"{{ {wait}; }} && {self.by_hand()} >/dev/null"
 
     def by_hand(self) -> str:
-        return f"docker start '{self.container}'"
+        return to_shell(t"docker start {self.container}")
 
     def reboot_suffices(self) -> str:
         return _boot_ignores_stop(self.container)
@@ -81,7 +82,7 @@ class RestartContainerStep(_ContainerFaultStep):
     kind: Literal["restart-container"] = "restart-container"
 
     def command(self) -> str:
-        return f"flock {_LOCK} docker restart '{self.container}'"
+        return to_shell(t"flock {_LOCK:raw} docker restart {self.container}")
 
 
 class StopContainerStep(_ContainerFaultStep):
@@ -90,7 +91,7 @@ class StopContainerStep(_ContainerFaultStep):
     kind: Literal["stop-container"] = "stop-container"
 
     def command(self) -> str:
-        return f"flock {_LOCK} docker stop '{self.container}'"
+        return to_shell(t"flock {_LOCK:raw} docker stop {self.container}")
 
 
 class KillContainerStep(_ContainerFaultStep):
@@ -171,7 +172,7 @@ class RestartPodmanContainerStep(FaultStep):
         return self._reference.running_test()
 
     def command(self) -> str:
-        return f"{_DETACHED} podman restart '{self.name}'"
+        return to_shell(t"{_DETACHED:raw} podman restart {self.name}")
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (RestoreContainerStep(container=self._reference),)

@@ -15,6 +15,7 @@ from blackstart.errors import Rejected, scenario_error
 from blackstart.linux.systemd import RUN_WITH_PATH
 from blackstart.model.faults.steps import Answers, FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import StopTransientUnitStep
+from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
 
 UNIT = "blackstart-cpu-load.service"
@@ -48,7 +49,10 @@ class StartBusyLoopsStep(FaultStep):
         ``$``.
         """
         loops = f"for _ in $$(seq {self.count}); do while :; do :; done & done; wait"
-        return f"{RUN_WITH_PATH} --unit={UNIT} --property=RuntimeMaxSec={LONGEST_S} sh -c '{loops}'"
+        return to_shell(
+            t"{RUN_WITH_PATH:raw} --unit={UNIT:raw} --property=RuntimeMaxSec={LONGEST_S:raw} "
+            t"sh -c {loops}"
+        )
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (StopTransientUnitStep(unit=UNIT),)

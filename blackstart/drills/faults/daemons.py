@@ -15,6 +15,7 @@ from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.service_units import MAAS_DEB_UNITS, MAAS_SNAP
+from blackstart.model.values.shell import to_shell
 from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, messages
 from blackstart.pace import paced
 from blackstart.runtime.redaction import quote_log
@@ -82,7 +83,7 @@ def logged_error(site: SiteDrivers, host: str, daemon: str, within_s: float) -> 
     ``daemon`` is a unit, or a program in the MAAS snap. Those share one unit, whose log any of them
     can flood.
     """
-    match = f"--unit='{daemon}'"
+    match = to_shell(t"--unit={daemon}")
     if daemon in _SNAP_LOG_IDENTIFIERS:
         match = f"--identifier={_SNAP_LOG_IDENTIFIERS[daemon]}"
     command = (

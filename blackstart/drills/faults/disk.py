@@ -14,6 +14,7 @@ from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.values.shell import to_shell
 
 FILL = ".blackstart-fill"
 LEAST_SEEN = 0.9
@@ -31,10 +32,10 @@ class RemoveFillerFileStep(UndoStep):
 
     def command(self) -> str:
         """Return the command that deletes the file; it succeeds if the file is already gone."""
-        return f"rm -f '{self.path}'"
+        return to_shell(t"rm -f {self.path}")
 
     def proof(self) -> str:
-        return f"! [ -e '{self.path}' ]"
+        return to_shell(t"! [ -e {self.path} ]")
 
 
 class FillDiskStep(FaultStep):
@@ -57,21 +58,23 @@ class FillDiskStep(FaultStep):
         A full btrfs or ZFS may refuse to delete files, and a network file system is another host's
         disk.
         """
-        return (
-            f"! [ -e '{self.path}' ] && stat -f -c %T \"$(dirname '{self.path}')\" "
-            "| grep -qxE 'ext2/ext3|xfs|overlayfs'"
+        return to_shell(
+            t'! [ -e {self.path} ] && stat -f -c %T "$(dirname {self.path})" '
+            t"| grep -qxE 'ext2/ext3|xfs|overlayfs'"
         )
 
     def command(self) -> str:
         """Return the command that creates the filler, and removes it again on failure."""
         written = min(self.mib, LAST_MIB)
-        rest = f"head -c {written}M /dev/zero >>'{self.path}' 2>/dev/null; [ -s '{self.path}' ]"
+        rest = to_shell(
+            t"head -c {written:raw}M /dev/zero >>{self.path} 2>/dev/null; [ -s {self.path} ]"
+        )
         if self.mib > written:
             most = f"$(({self.mib} - {written}))MiB"
-            rest = f"fallocate -l {most} '{self.path}' && {{ {rest}; }}"
-        return (
-            f"(umask 077; fallocate -l {self.mib}MiB '{self.path}' 2>/dev/null || {{ {rest}; }}) "
-            f"|| ! rm -f '{self.path}'"
+            rest = to_shell(t"fallocate -l {most:raw} {self.path} && {{ {rest:raw}; }}")
+        return to_shell(
+            t"(umask 077; fallocate -l {self.mib:raw}MiB {self.path} 2>/dev/null "
+            t"|| {{ {rest:raw}; }}) || ! rm -f {self.path}"
         )
 
     def undo(self) -> tuple[UndoStep, ...]:
@@ -164,7 +167,7 @@ class DiskFillFault(HostFault):
 
 def df_command(directory: str) -> str:
     """Return the df(1) command that prints used and available MiB for a directory."""
-    return f"df -B1M --output=used,avail '{directory}'"
+    return to_shell(t"df -B1M --output=used,avail {directory}")
 
 
 def kubelet_command(directory: str) -> str:

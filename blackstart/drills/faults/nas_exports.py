@@ -6,6 +6,7 @@ from pydantic import Field
 
 from blackstart.linux.mounts import unescape
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
+from blackstart.model.values.shell import to_shell
 
 ExportPath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9/._-]{1,200}$")]
 ExportClient = Annotated[str, Field(pattern=r"^[A-Za-z0-9*?@._:/\[\]-]{1,200}$")]
@@ -33,7 +34,7 @@ class NfsReexportStep(UndoStep):
         return f"{client}:{self.path}"
 
     def command(self) -> str:
-        return f"exportfs -i -o '{self.options}' '{self.exportfs_argument}'"
+        return to_shell(t"exportfs -i -o {self.options} {self.exportfs_argument}")
 
     def proof(self) -> str:
         """Return a test that exactly this export is active."""
@@ -69,7 +70,7 @@ class NfsUnexportStep(FaultStep):
         return self._reexport_step.proof()
 
     def command(self) -> str:
-        return f"exportfs -u '{self._reexport_step.exportfs_argument}'"
+        return to_shell(t"exportfs -u {self._reexport_step.exportfs_argument}")
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (self._reexport_step,)

@@ -7,6 +7,7 @@ from pydantic import Field
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.hosts.mount_probe import PORTS
+from blackstart.model.values.shell import to_shell
 
 BLOCKED_PORTS = {
     "nfs": {"blackstart_nas_block": PORTS["nfs"]},
@@ -40,7 +41,7 @@ class BlockTcpPortStep(FaultStep):
             f"table inet {self.table} {{ chain input {{ type filter hook input priority -300; "
             f"tcp dport {self.port} drop; }}; }}"
         )
-        return f"printf '%s\\n' '{rules}' | nft -f -"
+        return to_shell(t"printf '%s\\n' {rules} | nft -f -")
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (DeleteNftTableStep(table=self.table),)

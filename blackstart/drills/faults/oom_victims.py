@@ -21,6 +21,7 @@ from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.steps import PATIENCE_S, UndoStep
 from blackstart.model.faults.undo import ENGINE_RUNS, Unit
+from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
 
 LOOK_TIMEOUT_S = paced(60.0)
@@ -113,7 +114,7 @@ class StartKilledServicesStep(UndoStep):
 
 
 def _quote_all(units: Iterable[str]) -> str:
-    return " ".join(f"'{unit}'" for unit in units)
+    return " ".join(to_shell(t"{unit}") for unit in units)
 
 
 @dataclass(frozen=True, slots=True)

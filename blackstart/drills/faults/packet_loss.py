@@ -23,6 +23,7 @@ from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
+from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000
@@ -63,7 +64,7 @@ class DropRandomPacketsStep(FaultStep):
             f'type filter hook ingress device "{self.interface}" priority -500; '
             f"numgen random mod 100 < {self.percent} counter drop; }}; }}"
         )
-        return f"printf '%s\\n' '{rules}' | {nft} -f -"
+        return to_shell(t"printf '%s\\n' {rules} | {nft:raw} -f -")
 
     def undo(self) -> tuple[UndoStep, ...]:
         return (DeleteNftTableStep(table=self.table),)
@@ -98,7 +99,7 @@ class RemoveNetemStep(UndoStep):
     def proof(self) -> str:
         """Return a test that tc works and does not list blackstart's qdisc."""
         ours = f" {HANDLE} dev {self.interface} "
-        return f"qdiscs=$(tc qdisc show) && ! echo \"$qdiscs\" | grep -qF '{ours}'"
+        return to_shell(t'qdiscs=$(tc qdisc show) && ! echo "$qdiscs" | grep -qF {ours}')
 
 
 class AddNetemStep(FaultStep):

@@ -10,6 +10,7 @@ from typing import Literal
 from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.steps import Answers, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit, unit_argument
+from blackstart.model.values.shell import to_shell
 
 LIST_EDITED_UNITS = (
     "shown=$(systemctl show --property=Id,NeedDaemonReload,Transient '*') && "
@@ -40,13 +41,13 @@ class AllowUnitStartStep(UndoStep):
 
     def command(self) -> str:
         """Return the command that removes the drop-in; it does nothing if that is gone."""
-        return (
-            f"{self.proof()} || {{ rm -f '{_drop_in(self.unit)}'; "
-            f"rmdir '{_directory(self.unit)}' 2>/dev/null; systemctl daemon-reload; }}"
+        return to_shell(
+            t"{self.proof():raw} || {{ rm -f {_drop_in(self.unit)}; "
+            t"rmdir {_directory(self.unit)} 2>/dev/null; systemctl daemon-reload; }}"
         )
 
     def proof(self) -> str:
-        return f"[ ! -e '{_drop_in(self.unit)}' ]"
+        return to_shell(t"[ ! -e {_drop_in(self.unit)} ]")
 
 
 class BlockUnitStartStep(FaultStep):
@@ -65,10 +66,10 @@ class BlockUnitStartStep(FaultStep):
     def command(self) -> str:
         """Return the command that adds the condition, and stops the unit if it has restarted."""
         path = _drop_in(self.unit)
-        return (
-            f"mkdir -p '{_directory(self.unit)}' && "
-            f"printf '[Unit]\\nConditionPathExists=!%s\\n' '{path}' >'{path}' && "
-            f"systemctl daemon-reload && systemctl stop {unit_argument(self.unit)}"
+        return to_shell(
+            t"mkdir -p {_directory(self.unit)} && "
+            t"printf '[Unit]\\nConditionPathExists=!%s\\n' {path} >{path} && "
+            t"systemctl daemon-reload && systemctl stop {unit_argument(self.unit):raw}"
         )
 
     def undo(self) -> tuple[UndoStep, ...]:

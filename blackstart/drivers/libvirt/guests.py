@@ -38,6 +38,7 @@ from blackstart.model.snapshots.facts import GuestFacts, Observed, unknown_recor
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import propagate_unknown
+from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_output
 
@@ -209,7 +210,7 @@ def _vitals_script(connection: LibvirtConnection, domain: GuestId) -> str:
     return rf"""
 {connection.has_started}
 {connection.info}
-info=$(info '{domain}') || exit 1
+info=$(info {to_shell(t"{domain}")}) || exit 1
 printf '%s\n' "$info" | sed -n 's/^State: *//p'
 name=$(printf '%s\n' "$info" | sed -n 's/^Name: *//p')
 [ ! -e "/run/libvirt/{connection.driver}/$name.pid" ] || {{

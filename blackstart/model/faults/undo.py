@@ -12,6 +12,7 @@ from pydantic import Field
 from blackstart.model.faults.steps import PATIENCE_S, LeftoverCheck, UndoStep
 from blackstart.model.hypervisors.guest_tools import GuestCliTool, GuestId, Tool, find_tool
 from blackstart.model.site.sections import Mac, ShellLine
+from blackstart.model.values.shell import to_shell
 
 __all__ = ["PATIENCE_S", "UndoStep"]
 
@@ -42,7 +43,7 @@ def unit_argument(unit: str) -> str:
 
     It is always quoted, so that the simulation recognises the command for any name.
     """
-    return f"-- '{unit}'" if unit.startswith("-") else f"'{unit}'"
+    return to_shell(t"-- {unit}") if unit.startswith("-") else to_shell(t"{unit}")
 
 
 FIND_SAVED_TABLE = (

@@ -12,6 +12,8 @@ from typing import Annotated, Literal, Protocol
 
 from pydantic import AfterValidator, Field
 
+from blackstart.model.values.shell import to_shell
+
 Api = Literal["proxmox", "libvirt", "incus"]
 SOCKET_PATH = r"(/[A-Za-z0-9_][A-Za-z0-9._-]*)+"
 Tool = Annotated[str, Field(pattern=rf"^(qm|pct|virsh|virsh-lxc|incus|virsh:{SOCKET_PATH})$")]
@@ -91,7 +93,7 @@ class GuestCliTool:
 
     def runs(self, guest: GuestId) -> str:
         """Return a shell test that succeeds if any guest with this id is running."""
-        return f"{self.status.format(id=guest)} | grep -q '{self.running}'"
+        return to_shell(t"{self.status.format(id=guest):raw} | grep -q {self.running}")
 
     def only_with(self, mac: str | None, guest: GuestId, command: str) -> str:
         """Wrap ``command`` so that it runs only if the guest on this node has the MAC ``mac``.
@@ -102,9 +104,9 @@ class GuestCliTool:
         if mac is None:
             return command
         gone = f"this node no longer has a guest {guest} with the MAC {mac}"
-        return (
-            f"if {self.has_card.format(id=guest, mac=mac)}; then {command}; "
-            f"else echo '{gone}' >&2; false; fi"
+        return to_shell(
+            t"if {self.has_card.format(id=guest, mac=mac):raw}; then {command:raw}; "
+            t"else echo {gone} >&2; false; fi"
         )
 
     def unless_deleted(self, mac: str | None, guest: GuestId, command: str) -> str:
@@ -114,11 +116,11 @@ class GuestCliTool:
         """
         if mac is None:
             return command
-        return (
-            f"if {self.has_card.format(id=guest, mac=mac)}; then {command}; "
-            f"elif {self.card_is_known.format(id=guest, mac=mac)}; then "
-            f"echo 'the guest with the MAC {mac} is not guest {guest} of this node' >&2; "
-            f"false; else {self.knows_cards.format(id=guest, mac=mac)}; fi"
+        moved = f"the guest with the MAC {mac} is not guest {guest} of this node"
+        return to_shell(
+            t"if {self.has_card.format(id=guest, mac=mac):raw}; then {command:raw}; "
+            t"elif {self.card_is_known.format(id=guest, mac=mac):raw}; then echo {moved} >&2; "
+            t"false; else {self.knows_cards.format(id=guest, mac=mac):raw}; fi"
         )
 
 
