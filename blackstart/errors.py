@@ -28,6 +28,7 @@ from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.results.fixes import map_text
 from blackstart.runtime.redaction import mask, redact
+lazy from blackstart.runtime.installation import REQUIREMENTS, install_command
 
 
 class BlackstartError(Exception):
@@ -244,8 +245,6 @@ def describe_error(error: BaseException) -> str:
 
 def missing_dependency_error(error: ModuleNotFoundError) -> UsageError | None:
     """Return an error with the install command if the missing module is an optional dependency."""
-    from blackstart.runtime.installation import REQUIREMENTS, install_command  # noqa: PLC0415 - slow, and rare
-
     package = (error.name or "").partition(".")[0]
     if package not in REQUIREMENTS:
         return None

@@ -46,7 +46,6 @@ PARTS = (
 )
 PRODUCT = (
     *(
-        "blackstart.api",
         "blackstart.connect.wiring",
         "blackstart.practice.rack.location",
         "blackstart.practice.rack.status",

@@ -69,6 +69,8 @@ from blackstart.observe.discover.neighbours import resolvers_in_guests
 from blackstart.observe.discover.servers import Servers, find_servers
 from blackstart.observe.discover.services import DNS_PORT, is_dns_name
 from blackstart.pace import longer_timeouts, paced
+lazy from blackstart.drivers.proxmox.pvesh import PveshClient
+lazy from blackstart.drivers.proxmox.survey import survey as survey_cluster
 
 WORKERS = 64
 HOST_S = paced(40.0)
@@ -407,9 +409,6 @@ def _read_proxmox_cluster(
     """Read the cluster with pvesh on the first Proxmox VE node; one node knows all of it."""
     for key, seen in answers.items():
         if isinstance(seen, HostDiscoveryFacts) and "proxmox" in (seen.kinds.value or ()):
-            from blackstart.drivers.proxmox.pvesh import PveshClient
-            from blackstart.drivers.proxmox.survey import survey as survey_cluster
-
             return {
                 key: observe(
                     f"ssh {key}: pvesh", partial(survey_cluster, PveshClient(runner, [key]))

@@ -37,6 +37,10 @@ from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
 from blackstart.verify.verification.open_failures import open_fault_findings, repair_step
+lazy from blackstart.connect.wiring import connect
+lazy from blackstart.verify.automation.publish import publish_results
+lazy from blackstart.verify.verification.record import SiteStateStore, findings_file_of_host
+lazy from blackstart.verify.verification.services import services_to_ask
 
 DRILLS = drills_option("The directory of stored drills; findings are stored beside it.")
 DAY = click.DateTime(["%Y-%m-%d"])
@@ -135,10 +139,6 @@ def close(ids: tuple[str, ...], hosts: str | None, inventory_file: str, drills: 
     A lost item is no longer expected once its finding is closed. A check that still
     fails opens its finding again.
     """
-    from blackstart.verify.automation.publish import publish_results
-    from blackstart.verify.verification.record import findings_file_of_host
-    from blackstart.verify.verification.services import services_to_ask
-
     inventory = None if hosts else load(Path(inventory_file))
     now = datetime.now(UTC)
 
@@ -180,10 +180,6 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
     The lost items are read again. If one is still down, it is not marked, and the exit code is 1.
     A marked finding is a warning until a drill of the same fault and target passes.
     """
-    from blackstart.connect.wiring import connect
-    from blackstart.verify.automation.publish import publish_results
-    from blackstart.verify.verification.record import SiteStateStore
-
     inventory = load(Path(inventory_file))
     book = load_current_findings(drills, inventory.site, inventory)
     chosen = _resolve_ids(book, ids)

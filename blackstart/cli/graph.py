@@ -31,6 +31,7 @@ from blackstart.reports.drill.previous_times import boot_recovery_history, past_
 from blackstart.reports.findings.store import FindingStore, findings_file, read
 from blackstart.runtime.shipped import short_path
 from blackstart.ui.output import console, write_atomically
+lazy from blackstart.reports.boot_graph.picture import draw
 
 
 @click.command()
@@ -61,8 +62,8 @@ def graph(
     Exit code 0: everything starts; 1: something would not start; 2: inventory error; 3: something
     could not be read.
     """
-    if svg is not None:  # a missing matplotlib must end the command before it reads the site
-        from blackstart.reports.boot_graph.picture import draw
+    # This imports matplotlib, whose absence must end the command before it reads the site.
+    draw_graph = draw if svg is not None else None
     inventory = load(Path(inventory_file))
     require_site(inventory)
     book = read(findings_file(drills, inventory.site))
@@ -85,8 +86,8 @@ def graph(
     )
     file = short_path(inventory_file)
     print_outlook(console(output), told, everything=everything, inventory=file, expected=expected)
-    if svg is not None:
-        draw(told, svg)
+    if draw_graph is not None and svg is not None:
+        draw_graph(told, svg)
     if output is not None:
         whole = {"taken_at": given.facts.taken_at, **outlook_as_json(told)}
         whole["outage"] = expected.model_dump(mode="json")

@@ -17,6 +17,7 @@ from blackstart.runtime.shipped import resolve_shipped
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
 from blackstart.verify.automation import publish as monitoring
+lazy from blackstart.reports.history.picture import draw
 
 WIDE = 200
 """Columns of text when the output is a file or a pipe: wide enough not to wrap."""
@@ -80,11 +81,8 @@ def history(  # noqa: PLR0913, PLR0917 - a parameter each
     others = {name: load(Path(resolve_shipped(name))) for name in also}
     found = read_history(inventory, drills, now.date())
     try:  # the files come first, because the reader of a pipe may leave after the first line
-        if svg is not None:
-            from blackstart.reports.history.picture import draw
-
-            if not draw(found, svg):
-                click.echo("no drill has a recovery time yet, so nothing was drawn", err=True)
+        if svg is not None and not draw(found, svg):
+            click.echo("no drill has a recovery time yet, so nothing was drawn", err=True)
         if metrics is not None:
             monitoring.write_metrics(inventory, drills, metrics)
         if page is not None:

@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
+lazy import difflib
 
 import click
 
@@ -31,6 +32,8 @@ from blackstart.runtime.directories import sudo_password_directory
 from blackstart.runtime.permissions import DIRECTORY, private_directory, write_private
 from blackstart.runtime.redaction import SHORTEST, register_secret
 from blackstart.runtime.shipped import PACKAGE
+lazy from blackstart.connect.access import SUDO_S, fresh_sudo_login
+lazy from blackstart.drivers.sudo import RootAccessMode
 
 _LISTS = ("units", "exclude_units", "protocols")
 _CODECS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
@@ -164,9 +167,6 @@ def sudo_password(host: str, inventory_file: str) -> None:
 
 def _ask_for_password(inventory: Inventory, host: str) -> str | None:
     """Return a password that sudo on the host accepts, or ``None`` if it needs none."""
-    from blackstart.connect.access import SUDO_S, fresh_sudo_login
-    from blackstart.drivers.sudo import RootAccessMode
-
     with fresh_sudo_login(inventory, host) as login:
         if login is None:
             return None
@@ -201,8 +201,6 @@ def _load_host(file: Path, host: str) -> tuple[Inventory, Keys]:
 
 def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> Inventory:
     """Set values in an inventory, print the difference, and return the new inventory."""
-    import difflib
-
     old = new = decode(content)
     try:
         for path, value in changes.items():

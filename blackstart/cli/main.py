@@ -14,6 +14,8 @@ from click.shell_completion import CompletionItem
 from blackstart.errors import BlackstartError, Unproven, UsageError, missing_dependency_error
 from blackstart.runtime.processes import allow_forks
 from blackstart.ui.streams import ERASE_LINE, can_redraw, filter_streams, unfiltered
+lazy from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
+lazy from blackstart.ui.terminal import echo
 
 GROUPS: Mapping[str, Mapping[str, str]] = {
     "Set up a site": {
@@ -153,8 +155,6 @@ def _loading_notice(name: str, *, shown: bool) -> Iterator[None]:
 def blackstart() -> None:
     """Test whether your servers come back after a reboot or a power cut: without help, in time,
     and at the same addresses."""
-    from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
-
     close_abandoned_reboots()
 
 
@@ -180,8 +180,6 @@ def main() -> None:
 
 
 def _exit_with_error(message: str, exit_code: int) -> NoReturn:
-    from blackstart.ui.terminal import echo
-
     echo(f"blackstart: {message}", err=True)
     sys.exit(exit_code)
 

@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -17,9 +17,8 @@ from blackstart.cli.site import (
 from blackstart.runtime.directories import site_path
 from blackstart.runtime.invocation import DEFAULTS, repeating_options
 from blackstart.runtime.shipped import resolve_shipped
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.connect.access import ssh_runner
+lazy from blackstart.model.site.inventory import Inventory
 
 _SHOWN_DEFAULTS = {
     DefaultSitePolicy.DEFAULT_SITE: "the default site, else the practice cluster",
@@ -97,7 +96,5 @@ JSON_PRINTED = click.option("--json", "as_json", is_flag=True, help="Print the r
 def prompt_before_pytest(inventory: Inventory) -> None:
     """Prompt for sudo passwords now, because the pytest child process has no terminal."""
     if inventory.rack is None and os.isatty(0):
-        from blackstart.connect.access import ssh_runner
-
         with ssh_runner(inventory):
             pass

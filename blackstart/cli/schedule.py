@@ -50,6 +50,11 @@ from blackstart.verify.automation.schedule_result import (
     outcome_since,
     save_outcome,
 )
+lazy from blackstart.model.results.verdict import Verdict
+lazy from blackstart.reports.history.record import MissedScheduledRun, note_missed
+lazy from blackstart.verify.automation import notify
+lazy from blackstart.verify.automation.message import compose_message
+lazy from blackstart.verify.automation.notify import drills_directory, find_destination_errors
 
 MISSED = "the scheduled time passed while this machine was off, so no drill was run"
 NO_OBSTACLE = "has no known obstacle"
@@ -170,8 +175,6 @@ def _reject_frequent_outages(new: DrillSchedule, runs: list[datetime]) -> None:
 
 def _describe_outlook(stored: DrillSchedule, *, with_notes: bool = True) -> str:
     """Say whether the next run would be refused, with a line for each obstacle and each note."""
-    from blackstart.verify.automation.notify import find_destination_errors
-
     if (due := next_drill_time(stored)) is None:
         return "will start no drill"
     try:
@@ -314,10 +317,6 @@ def _describe_stored_passwords(file: Path) -> list[str]:
 )
 def run(name: str, timed: bool) -> None:
     """Run a schedule's drill now, attended. The exit code is that of the drill."""
-    from blackstart.model.results.verdict import Verdict
-    from blackstart.verify.automation import notify
-    from blackstart.verify.automation.message import compose_message
-
     stored = read_schedule(systemd.unit_files(unit_name(name))[0])
     now = datetime.now(UTC)
     with suppress(OSError), chdir(stored.directory):
@@ -369,9 +368,6 @@ def _refuse_unless_missed(stored: DrillSchedule, now: datetime) -> None:
 
 def _record_missed_run(stored: DrillSchedule, noticed: datetime, reason: str) -> None:
     """Record a missed run beside the drills. Errors are printed, so that it is still notified."""
-    from blackstart.reports.history.record import MissedScheduledRun, note_missed
-    from blackstart.verify.automation.notify import drills_directory
-
     missed = MissedScheduledRun(schedule=stored.name, seen=noticed, why=reason)
     try:
         note_missed(Path(stored.directory, drills_directory(stored.words)), stored.site, missed)

@@ -7,7 +7,6 @@ import sys
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
@@ -27,9 +26,12 @@ from blackstart.runtime.directories import (
 from blackstart.runtime.invocation import program_command, repeating_options
 from blackstart.runtime.location import is_restarted
 from blackstart.runtime.shipped import resolve_shipped
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.connect.locate import location_of
+lazy from blackstart.loader.inventory import load
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.ui.console import EscapingConsole
+lazy from blackstart.ui.terminal import echo, print_line
+lazy from blackstart.verify.verification.host_results import import_host_results
 
 RACK_SITE = "rack"
 """The site name in the inventory of the built-in rack."""
@@ -73,8 +75,6 @@ def choose_inventory(context: click.Context, given: str | None, fallback: Defaul
 
 def require_site(inventory: Inventory) -> None:
     """Raise ``UsageError`` if the command has fallen back to the rack, and that is not running."""
-    from blackstart.connect.locate import location_of
-
     context = click.get_current_context()
     if not context.meta.get(_HAS_NO_SITE) or location_of(inventory).is_up:
         return
@@ -134,8 +134,6 @@ def _usable_default(
 
 
 def _is_rack(file: str) -> bool:
-    from blackstart.loader.inventory import load
-
     with suppress(UsageError):
         return load(resolve_shipped(file), own_faults=False).rack is not None
     return False
@@ -147,9 +145,6 @@ def announce_site(file: str, default: DefaultInventoryPath | None = None) -> Non
     if meta.get(_ANNOUNCED) or is_restarted():
         return
     meta[_ANNOUNCED] = True
-    from blackstart.ui.console import EscapingConsole
-    from blackstart.ui.terminal import print_line
-
     if default is not None:
         origin = f"{file}, set in {default.source}"
     else:
@@ -189,10 +184,6 @@ def adopt_as_default(file: Path) -> str:
 
 def adopt_host_results(file: Path) -> None:
     """Start a new inventory's record from the results of ``verify HOST``, and say so."""
-    from blackstart.loader.inventory import load
-    from blackstart.ui.terminal import echo
-    from blackstart.verify.verification.host_results import import_host_results
-
     try:
         inventory = load(file, own_faults=False)
         directories, _ = find_site_directories(file, inventory.site)

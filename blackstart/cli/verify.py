@@ -64,6 +64,9 @@ from blackstart.verify.verification.request import VerifyRequest
 from blackstart.verify.verification.results import load_result
 from blackstart.verify.verification.run import run_verify, save_result
 from blackstart.verify.verification.status import OF_CHANGE, ONLY_OWN, result_file
+lazy from blackstart.reports.drill.terminal import label_style
+lazy from blackstart.reports.findings.allure import write_findings
+lazy from blackstart.verify.automation.publish import publish_results
 
 
 @click.command()
@@ -216,8 +219,6 @@ def verify(  # noqa: PLR0913 - an option each
         warning = save_result(request, run, output)
     finally:
         if named is None:
-            from blackstart.verify.automation.publish import publish_results
-
             publish_results(run.inventory, drills)
         result.show(console(output), run.report, everything=everything)
     for text in filter(None, (*run.warnings, warning)):
@@ -233,8 +234,6 @@ def _write_allure_results(
     directory: Path, report: result.VerifyReport, now: datetime, screenshots: Mapping[str, Path]
 ) -> None:
     """Write the findings for Allure. A failure is printed, and does not change the exit code."""
-    from blackstart.reports.findings.allure import write_findings
-
     try:
         write_findings(report.findings, report.site, now, directory, screenshots)
     except OSError as error:
@@ -305,8 +304,6 @@ def explain(inventory_file: str, number: int) -> None:
     NUMBER is the number after "#" in the output of verify. With --inventory, the latest verify of
     that site is used; otherwise the latest one that ran in this directory.
     """
-    from blackstart.reports.drill.terminal import label_style
-
     if is_given("inventory_file"):
         site = load(Path(inventory_file)).site
         files = [result_file(site, only_own=alone) for alone in (False, True)]

@@ -7,6 +7,8 @@ import click
 
 from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import UsageError
+lazy from blackstart.copies.twin.change import sandbox
+lazy from blackstart.predict.upgrades.registry import OciImageReference
 
 OPTIONS = (
     click.option(
@@ -87,9 +89,6 @@ def take_change(given: dict[str, Any], *, twin: bool, upgrade: bool) -> TwinChan
 
 
 def _check_before_boot(change: TwinChangeCommand) -> None:
-    from blackstart.copies.twin.change import sandbox
-    from blackstart.predict.upgrades.registry import OciImageReference
-
     for image in change.images:
         try:
             OciImageReference.parse(image)

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, UPGRADE
@@ -18,9 +17,18 @@ from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.observe.discover.hosts import DiscoveredHost
 from blackstart.runtime.invocation import program_command
 from blackstart.verify.verification.named_hosts import AdHocInventory
-
-if TYPE_CHECKING:
-    from blackstart.drivers.ssh.connection import SshTarget
+lazy from blackstart.cli.discover_hosts import (
+    DiscoveryTarget,
+    KeysRefused,
+    SkippedHostMessage,
+    hosts_to_read,
+    parse_discovered_inventory,
+    read_hosts,
+    report_stale_address,
+)
+lazy from blackstart.cli.logins import default_ssh_access
+lazy from blackstart.drivers.ssh.connection import SshTarget
+lazy from blackstart.observe.discover.document import render_hosts_inventory
 
 FILES = (".yaml", ".yml", ".json", ".ini")
 OR_SUDO = "or allow the user to run sudo, and pass its password with --sudo-password env:NAME"
@@ -48,18 +56,6 @@ def read_named(
     Raises ``UsageError`` for an invalid host, and ``Unproven`` if a login is rejected or no host
     responds.
     """
-    from blackstart.cli.discover_hosts import (
-        DiscoveryTarget,
-        KeysRefused,
-        SkippedHostMessage,
-        hosts_to_read,
-        parse_discovered_inventory,
-        read_hosts,
-        report_stale_address,
-    )
-    from blackstart.cli.logins import default_ssh_access
-    from blackstart.observe.discover.document import render_hosts_inventory
-
     for text in hosts:
         if "/" in text or text.endswith(FILES):
             what = f"{text} looks like a file, not a host"

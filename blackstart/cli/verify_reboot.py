@@ -36,6 +36,8 @@ from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.stored_states import StoredHostRecord, find_named_record
+lazy from blackstart.connect.wiring import connect
+lazy from blackstart.drills.engine.steady_state import find_guests_left_stopped
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0
@@ -104,8 +106,6 @@ def _pause_after_refusal(
 
 
 def _explain_named_wait(named: AdHocInventory) -> bool:
-    from blackstart.connect.wiring import connect
-
     with connect(named.inventory, here=named.here) as site:
         memories = SiteStateStore(named.inventory, DRILLS, named.typed).read_memories()
         return _explain_wait(site, memories, named)
@@ -130,8 +130,6 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
 
     Raises ``UsageError``.
     """
-    from blackstart.connect.wiring import connect
-
     inventory, named = site.inventory, site.named
     if inventory.rack is not None:
         raise UsageError(f"--after {after} is for your own hosts; on the rack, run a drill")
@@ -187,8 +185,6 @@ def _may_accept(
 
 def _may_return(site: SiteDrivers, node: str, host: str, report: Callable[[str], None]) -> bool:
     """Report the wait for a host, unless it is a guest that the node's boot has left stopped."""
-    from blackstart.drills.engine.steady_state import find_guests_left_stopped
-
     if host in site.inventory.guests_of(node):
         with suppress(DriverError):
             booted_at = read_boot(site.runner, node).at.timestamp()

@@ -8,6 +8,9 @@ from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification.request import CheckedSite, TwinResults
+lazy from blackstart.cli.twins.engine import boot_on_workers
+lazy from blackstart.cli.twins.local import run_trials
+lazy from blackstart.cli.twins.trials import merge, no_twin, result_of
 
 __all__ = ["TwinOptions", "TwinResults", "boot_twins", "take_twin_options", "twin_options"]
 
@@ -31,8 +34,6 @@ def boot_twins(  # noqa: PLR0913, PLR0917
     """
     if options is None:
         return TwinResults()
-    from blackstart.cli.twins.trials import merge, no_twin, result_of
-
     names = [act.node] if act is not None and act.node else list(inventory.nodes)
     if options.shell and len(names) > 1:
         remedy = f"add --before reboot:{names[0]}"
@@ -56,14 +57,10 @@ def boot_twins(  # noqa: PLR0913, PLR0917
         command += f" --before {act}"
     records, site = site_path(RECORDS), run_checks() if run_checks else CheckedSite(inventory)
     if options.engine is not None and options.local_reason is None:
-        from blackstart.cli.twins.engine import boot_on_workers
-
         twins = boot_on_workers(
             options.engine, options, site.inventory, names, command=command, records=records
         )
     else:
-        from blackstart.cli.twins.local import run_trials
-
         trials = run_trials(options, site, names, here=here, records=records)
         twins = result_of(trials, options, command)
     return merge([twins, *without_twin])

@@ -61,6 +61,9 @@ from blackstart.verify.automation.watch.timing import (
 )
 from blackstart.verify.automation.watch.twins import ALWAYS, POLICIES
 from blackstart.verify.verification.status import read_site_status
+lazy from blackstart.cli.verify_twin import take_twin_options
+lazy from blackstart.connect.access import command_runner
+lazy from blackstart.verify.automation.watch.server import serving_status
 
 SCHEDULE = click.option(
     "--on",
@@ -289,8 +292,6 @@ def serve(
     This needs no systemd. It verifies the site at startup, on schedule, and when a host has
     rebooted. The paths are / (the status page), /metrics and /health.
     """
-    from blackstart.verify.automation.watch.server import serving_status
-
     file = Path(inventory_file).absolute()
     inventory = _load_real_site(file)
     command = _build_run_command(file, calendar, twin)
@@ -311,8 +312,6 @@ def serve(
 
 def _judge_reboots_until(moment: datetime, file: Path) -> None:
     """Wait for the next scheduled run, and run the watch without twins after each reboot."""
-    from blackstart.connect.access import command_runner
-
     detector = reboots.RebootDetector()
     while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
         time.sleep(min(remaining_s, reboots.INTERVAL_S))
@@ -352,8 +351,6 @@ def _enter_watch_directory(site: str) -> None:
 
 def _check_twin_options(twin: Mapping[str, str | None]) -> tuple[str, ...]:
     """Validate the twin's options, and return those for ``verify``. Raises ``UsageError``."""
-    from blackstart.cli.verify_twin import take_twin_options
-
     take_twin_options({**twin, "shell": False})
     cache = twin["twin_cache"] and Path(twin["twin_cache"]).expanduser().absolute()
     values = {"--twin-limit": twin["twin_limit"], "--twin-cache": cache}
@@ -377,8 +374,6 @@ def _check_destinations(inventory: Inventory) -> None:
 
 def _read_site_fingerprints(inventory: Inventory) -> Mapping[str, HostFingerprint]:
     """Read the fingerprints of a site's hosts; login problems are left for ``verify`` to report."""
-    from blackstart.connect.access import command_runner
-
     with suppress(BlackstartError), command_runner(inventory) as runner:
         return read_fingerprints(runner, hosts_with_login(inventory))
     return {}

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import TYPE_CHECKING
 
 from blackstart.drivers.base import K3sClientProtocol
 from blackstart.drivers.hypervisor import ClusterDrivers, DriverDependencies
@@ -11,9 +10,7 @@ from blackstart.errors import Rejected, Unreachable
 from blackstart.model.hypervisors.guest_ids import nodes_with_api
 from blackstart.model.hypervisors.guest_tools import Api
 from blackstart.model.results.cause import PROXMOX_API
-
-if TYPE_CHECKING:
-    from blackstart.drivers.maas.driver import MaasDriver
+lazy from blackstart.drivers.maas.driver import MaasDriver
 
 
 def build_api_tests(

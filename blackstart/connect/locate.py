@@ -4,13 +4,11 @@ This is the only library module that imports the rack, and it does so only for a
 """
 
 import sys
-from typing import TYPE_CHECKING
 
 from blackstart.runtime.invocation import module_command
 from blackstart.runtime.location import HERE, SiteAccessLocation
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.practice.rack.location import RackAccessLocation
 
 MAIN_RACK = "pve"
 """The topology of the default rack."""
@@ -20,8 +18,6 @@ def location_of(inventory: Inventory) -> SiteAccessLocation:
     """Return the location from which the inventory's site is reached."""
     if inventory.rack is None:
         return HERE
-    from blackstart.practice.rack.location import RackAccessLocation
-
     return RackAccessLocation(inventory.rack)
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 from blackstart.connect.access import (
     SUDO_S,
@@ -74,16 +74,23 @@ from blackstart.observe.hoststate.reading.site_readers import guest_readers, hos
 from blackstart.observe.monitors.reader import MonitorReader
 from blackstart.pace import longer_timeouts, paced
 from blackstart.secrets import resolve, resolve_path
-
-if TYPE_CHECKING:
-    from blackstart.drivers.k3s import K3sClient
-    from blackstart.drivers.maas.api import MaasApiClient
-    from blackstart.drivers.maas.driver import MaasDriver
-    from blackstart.drivers.practice_ups import EmulatedUpsDriver
-    from blackstart.drivers.redfish import RedfishPowerDriver
-    from blackstart.model.snapshots.facts import CertificateFacts
-    from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
-    from blackstart.observe.hoststate.reading.kubernetes_api import ClusterStateReader
+lazy from blackstart.drivers.k3s import K3sClient
+lazy from blackstart.drivers.kubeconfig import read_login
+lazy from blackstart.drivers.maas.api import MaasApiClient, parse_key
+lazy from blackstart.drivers.maas.driver import MaasDriver
+lazy from blackstart.drivers.practice_ups import EmulatedUpsDriver
+lazy from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
+lazy from blackstart.drivers.switches.factory import create_switch
+lazy from blackstart.drivers.tls import TlsCertificateReader
+lazy from blackstart.model.snapshots.facts import CertificateFacts
+lazy from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
+lazy from blackstart.observe.hoststate.reading.kubernetes_api import (
+    ClusterStateReader,
+    cluster_reader,
+)
+lazy from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
+lazy from blackstart.observe.probes.plan import find_unpingable_hosts, host_probes, probes_for
+lazy from blackstart.observe.probes.runner import ProbeRunner
 
 Purpose = Literal["checks", "drills"]
 """Checks see undeclared guests and mounts as part of the inventory. Drills probe only what is
@@ -293,8 +300,6 @@ def _all_connection_tests(
 @contextmanager
 def contact(inventory: Inventory, *, rack_secrets: Path | None = None) -> Iterator[EndpointDrivers]:
     """Yield a separate driver for each declared endpoint, for ``doctor``. See ``connect``."""
-    from blackstart.observe.doctor.endpoint_drivers import EndpointDrivers
-
     references = _SecretReferenceResolver(rack_secrets)
     with ExitStack() as stack:
         over_ssh = stack.enter_context(ssh_runner(inventory, rack_secrets))
@@ -353,8 +358,6 @@ class _LazyCertificateReader:
 
     def look(self, host: str, port: int, ca: Path | None) -> CertificateFacts:
         """Describe the TLS certificate that ``host:port`` presents."""
-        from blackstart.drivers.tls import TlsCertificateReader
-
         return TlsCertificateReader(tunnels=self._tunnels).look(host, port, ca)
 
 
@@ -375,9 +378,6 @@ def _connect_k3s(
     declared = inventory.k3s
     if declared is None:
         return None
-    from blackstart.drivers.k3s import K3sClient
-    from blackstart.drivers.kubeconfig import read_login
-
     servers = {name: _k3s_endpoint(inventory, name) for name in declared.servers}
     kubeconfig = references.private_file_path(declared.kubeconfig)
     if kubeconfig is not None:
@@ -401,8 +401,6 @@ def _connect_k3s(
 def _create_kubernetes_reader(
     inventory: Inventory, runner: CommandRunner, api: K3sClient
 ) -> ClusterStateReader:
-    from blackstart.observe.hoststate.reading.kubernetes_api import cluster_reader
-
     return cluster_reader(inventory, runner, api)
 
 
@@ -424,8 +422,6 @@ def _connect_maas(
     api = _create_maas_api(inventory, references, stack)
     if api is None:
         return None
-    from blackstart.drivers.maas.driver import MaasDriver
-
     return MaasDriver(api)
 
 
@@ -435,8 +431,6 @@ def _create_maas_api(
     declared = inventory.maas
     if declared is None:
         return None
-    from blackstart.drivers.maas.api import MaasApiClient, parse_key
-
     key = parse_key(references.text(declared.key))
     ca = references.ca_file(declared.ca)
     api = MaasApiClient(declared.url, key=key, ca=ca, fingerprint=declared.fingerprint)
@@ -464,8 +458,6 @@ def _create_power_control(
 def _create_switch(
     host: str, declared: PowerSwitch, references: _SecretReferenceResolver
 ) -> PowerControl:
-    from blackstart.drivers.switches.factory import create_switch
-
     return create_switch(host, declared, references.text)
 
 
@@ -474,8 +466,6 @@ def _create_rack_ups(
 ) -> EmulatedUpsDriver | None:
     if inventory.rack is None or not inventory.supplies:
         return None
-    from blackstart.drivers.practice_ups import EmulatedUpsDriver
-
     first = next(iter(inventory.supplies.values()))
     return EmulatedUpsDriver(_create_redfish_driver(inventory, references), first.host)
 
@@ -498,8 +488,6 @@ def _ipmi_endpoints(
 def _create_redfish_driver(
     inventory: Inventory, references: _SecretReferenceResolver
 ) -> RedfishPowerDriver:
-    from blackstart.drivers.redfish import RedfishEndpoint, RedfishPowerDriver
-
     controllers = {
         name: RedfishEndpoint(
             url=node.out_of_band.url,
@@ -515,8 +503,6 @@ def _create_redfish_driver(
 
 
 def _find_unpingable_hosts(inventory: Inventory) -> Collection[str]:
-    from blackstart.observe.probes.plan import find_unpingable_hosts
-
     return find_unpingable_hosts(inventory)
 
 
@@ -527,9 +513,6 @@ def _create_probe_session(
     maas: MaasDriver | None,
     find_unpingable: Callable[[], Collection[str]],
 ) -> ProbeRunnerProtocol:
-    from blackstart.observe.probes.plan import probes_for
-    from blackstart.observe.probes.runner import ProbeRunner
-
     controllers = maas.controllers if maas is not None else None
     inventory = wires.inventory
     probes = probes_for(
@@ -546,10 +529,6 @@ def _create_probe_session(
 def _create_ping_session(
     inventory: Inventory, runner: CommandRunner, addresses: Mapping[str, str]
 ) -> ProbeRunnerProtocol:
-    from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe
-    from blackstart.observe.probes.plan import host_probes
-    from blackstart.observe.probes.runner import ProbeRunner
-
     hosts = {probe.subject: probe for probe in host_probes(inventory, runner, {})}
     timeout_s, sockets = inventory.probing.timeout, IcmpEchoSocket()
     probes = [

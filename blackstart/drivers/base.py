@@ -10,44 +10,42 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, Protocol
+from typing import Any, Literal, Protocol
 
 from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.runtime.failures import describe_failure
-
-if TYPE_CHECKING:  # importing these takes pydantic 0.1 s, and reports need none
-    from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
-    from blackstart.model.faults.deadman import DeadManTimer
-    from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
-    from blackstart.model.faults.undo import UndoStep
-    from blackstart.model.hosts.boot import HostBootFacts
-    from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
-    from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
-    from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
-    from blackstart.model.network.dhcp_offer import DhcpOffer
-    from blackstart.model.network.maas_facts import MaasFacts
-    from blackstart.model.outages.samples import ProbeSample, ProbeSeries
-    from blackstart.model.site.census import UndeclaredSiteWorkloads
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
-    from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
-    from blackstart.model.snapshots.k3s_facts import K3sNode
-    from blackstart.model.snapshots.precondition_facts import (
-        ClusterMemory,
-        GuestRuntimeStatus,
-        HaManagerState,
-        LocalMachineFacts,
-        NewestFile,
-        NodeStorage,
-        RunningHostJob,
-        RunningProxmoxTask,
-        StorageHealth,
-    )
-    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-    from blackstart.model.values.observed import Observed
+lazy from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
+lazy from blackstart.model.faults.deadman import DeadManTimer
+lazy from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
+lazy from blackstart.model.faults.undo import UndoStep
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
+lazy from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
+lazy from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
+lazy from blackstart.model.network.dhcp_offer import DhcpOffer
+lazy from blackstart.model.network.maas_facts import MaasFacts
+lazy from blackstart.model.outages.samples import ProbeSample, ProbeSeries
+lazy from blackstart.model.site.census import UndeclaredSiteWorkloads
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
+lazy from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Mount, SiteFacts
+lazy from blackstart.model.snapshots.k3s_facts import K3sNode
+lazy from blackstart.model.snapshots.precondition_facts import (
+    ClusterMemory,
+    GuestRuntimeStatus,
+    HaManagerState,
+    LocalMachineFacts,
+    NewestFile,
+    NodeStorage,
+    RunningHostJob,
+    RunningProxmoxTask,
+    StorageHealth,
+)
+lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+lazy from blackstart.model.values.observed import Observed
 
 # --- Backups
 

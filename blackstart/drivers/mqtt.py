@@ -3,17 +3,17 @@
 import json
 import time
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import unquote, urlsplit
+
+lazy from paho.mqtt.client import Client
+lazy from paho.mqtt.enums import CallbackAPIVersion
+lazy from paho.mqtt.reasoncodes import ReasonCode
 
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.pace import paced, timeout_factor
 from blackstart.runtime.redaction import without_secrets
-
-if TYPE_CHECKING:
-    from paho.mqtt.client import Client
-    from paho.mqtt.reasoncodes import ReasonCode
 
 TIMEOUT_S = paced(20.0)
 """The timeout for connecting and publishing all messages."""
@@ -26,8 +26,6 @@ def publish(url: str, messages: Mapping[str, Any]) -> None:
     ``url`` is ``mqtt://USER:PASSWORD@HOST``, or ``mqtts://`` for TLS with a verified certificate.
     Raises ``DriverError``, or ``ModuleNotFoundError`` if paho-mqtt is not installed.
     """
-    import paho.mqtt.client  # noqa: F401, PLC0415 - fail early if it is missing
-
     answer = gather(
         {url: lambda: _connect_and_publish(url, messages)}, workers=1, timeout_s=TIMEOUT_S
     )[url]
@@ -41,9 +39,6 @@ def _connect_and_publish(url: str, messages: Mapping[str, Any]) -> None:
     paho's ``publish.multiple`` reconnects forever. In a watch, it could retain an old state over
     a newer one long after the caller gave up.
     """
-    from paho.mqtt.client import Client  # noqa: PLC0415
-    from paho.mqtt.enums import CallbackAPIVersion  # noqa: PLC0415
-
     deadline = time.monotonic() + TIMEOUT_S * timeout_factor()
     try:
         broker = urlsplit(url)

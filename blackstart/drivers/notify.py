@@ -10,6 +10,7 @@ from functools import partial
 
 import httpx
 from tenacity import Retrying, retry_if_result, stop_after_attempt, wait_fixed
+lazy import apprise
 
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Rejected
@@ -34,8 +35,6 @@ def service_name(url: str) -> str:
 
     The name contains no part of the URL.
     """
-    import apprise  # noqa: PLC0415
-
     found = apprise.Apprise.instantiate(url, suppress_exceptions=True)
     return str(found.service_name) if found else "unknown"
 
@@ -55,8 +54,6 @@ def _send_to_url(url: str, title: str, body: str, good: bool) -> None:
 
     Apprise sends no empty body, so the title is repeated then.
     """
-    import apprise  # noqa: PLC0415
-
     sender = apprise.Apprise(asset=apprise.AppriseAsset(async_mode=False))
     if not sender.add(url):
         raise Rejected("Apprise does not recognise this URL; see Apprise's list of services")

@@ -8,12 +8,17 @@ import copy
 import os
 import sys
 from collections.abc import Generator
+from importlib import import_module
 from types import ModuleType
 
 import pytest
 
 from blackstart.plugin.detection import is_blackstart_source, uses_blackstart
+from blackstart.plugin.pytest_private import hide_lazy_imports
 from blackstart.plugin.shared_options import claim_inventory, is_defined, share_ansible_options
+lazy from blackstart.plugin.core import load_site
+
+__dir__ = hide_lazy_imports(globals())
 
 CORE = "blackstart.plugin.core"
 _SITE_OPTIONS = ("--inventory", "--simulated", "--twin")
@@ -50,8 +55,6 @@ def pytest_collectstart(collector: pytest.Collector) -> None:
 
 def _activate(config: pytest.Config, parser: pytest.Parser, args: list[str]) -> None:
     """Register the core plugin, parse its options and load the site."""
-    from blackstart.plugin.core import load_site
-
     if not config.pluginmanager.has_plugin(CORE):
         if is_defined(parser, "--inventory"):
             claim_inventory(config, args)
@@ -64,9 +67,7 @@ def _activate(config: pytest.Config, parser: pytest.Parser, args: list[str]) -> 
 
 def _register_core(manager: pytest.PytestPluginManager) -> None:
     """Register the core plugin. Fixtures from ``PYTEST_PLUGINS`` override its own, as usual."""
-    from blackstart.plugin import core
-
-    manager.register(core, CORE)
+    manager.register(import_module(CORE), CORE)
     for name in os.environ.get("PYTEST_PLUGINS", "").split(","):
         if name in sys.modules:
             fixtures = ModuleType(name)

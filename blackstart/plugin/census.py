@@ -12,19 +12,30 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
 from blackstart.errors import BlackstartError, missing_dependency_error
-from blackstart.plugin.pytest_private import fixture_definitions
+from blackstart.plugin.pytest_private import fixture_definitions, hide_lazy_imports
+lazy from blackstart.connect.locate import location_of
+lazy from blackstart.connect.wiring import Purpose, connect
+lazy from blackstart.drivers.base import SiteDrivers
+lazy from blackstart.model.site.census import UndeclaredSiteWorkloads, with_census_additions
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
+lazy from blackstart.observe.clusters.read import ClusterReportReader
+lazy from blackstart.observe.collect.snapshots import FACTS, take_snapshots
+lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.engine import (
+    census_on_workers,
+    read_cluster_views_on_workers,
+    read_site_on_workers,
+)
+lazy from blackstart.plugin.verify import report_step
+lazy from blackstart.ui.progress import NOTICE
 
-if TYPE_CHECKING:
-    from blackstart.connect.wiring import Purpose
-    from blackstart.drivers.base import SiteDrivers
-    from blackstart.model.site.census import UndeclaredSiteWorkloads
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
+__dir__ = hide_lazy_imports(globals())
 
 SOURCES = ("inventory", "site", "raw_facts", "facts", "host_boot_facts", "hypervisor_and_bmc_facts")
 """The fixtures that read the site. If a conftest.py overrides one, no census is taken."""
@@ -96,37 +107,31 @@ def _checked_site(config: pytest.Config) -> SiteDrivers | None:
 
 def read_site(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[str, Any]:
     """Collect the snapshots for checks, on this computer or on the workers of ``--engine``."""
-    from blackstart.observe.collect.snapshots import FACTS, take_snapshots
-
     config = request.config
     site, engine = _checked_site(config), config.getoption("engine")
     if engine is None:
         config.stash[READ_SITE] = site or request.getfixturevalue("site")
         return take_snapshots(config.stash[READ_SITE], for_checks=True)
     with _explaining_missing_dask():
-        from blackstart.plugin.engine import read_site_on_workers
-    looks = dict(read_site_on_workers(engine, inventory))
-    if CHECKED in config.stash and not isinstance(looks[FACTS], BlackstartError):
-        looks[FACTS] = looks[FACTS].model_copy(
+        snapshots = dict(read_site_on_workers(engine, inventory))
+    if CHECKED in config.stash and not isinstance(snapshots[FACTS], BlackstartError):
+        snapshots[FACTS] = snapshots[FACTS].model_copy(
             update={"undeclared_at_start": config.stash[CHECKED].census}
         )
-    return looks
+    return snapshots
 
 
 def read_cluster_views(
     request: pytest.FixtureRequest, inventory: Inventory
 ) -> tuple[Mapping[str, MachineClusterReport], Sequence[Cluster]]:
     """Read each machine's view of its clusters, from here or from a worker of ``--engine``."""
-    from blackstart.observe.clusters.read import ClusterReportReader
-
     config = request.config
     if config.getoption("no_requests", False):
         options = inventory.compare.model_copy(update={"requests": False})
         inventory = inventory.model_copy(update={"compare": options})
     if engine := config.getoption("engine"):
         with _explaining_missing_dask():
-            from blackstart.plugin.engine import read_cluster_views_on_workers
-        return read_cluster_views_on_workers(engine, inventory), ()
+            return read_cluster_views_on_workers(engine, inventory), ()
     request.getfixturevalue("facts")
     site = config.stash.get(READ_SITE, None)
     if site is None or getattr(site, "cluster_views", None) is None:
@@ -167,13 +172,10 @@ def overrides_site_fixtures(metafunc: pytest.Metafunc) -> bool:
 
 
 def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
-    from blackstart.model.site.census import with_census_additions
-
     site = None
     if engine := config.getoption("engine"):
         with _explaining_missing_dask():
-            from blackstart.plugin.engine import census_on_workers
-        census: UndeclaredSiteWorkloads | None = census_on_workers(engine, declared)
+            census: UndeclaredSiteWorkloads | None = census_on_workers(engine, declared)
     else:
         stack = ExitStack()
         config.add_cleanup(stack.close)
@@ -193,9 +195,6 @@ def connect_site(
     config: pytest.Config, declared: Inventory, purpose: Purpose | None
 ) -> Iterator[SiteDrivers]:
     """Connect to the real site or the rack."""
-    from blackstart.connect.locate import location_of
-    from blackstart.connect.wiring import connect
-
     location = location_of(declared)
     with connect(
         declared,
@@ -213,10 +212,6 @@ def connect_site(
 
 def _report_notice(config: pytest.Config, label: str, notice: str) -> None:
     """Print the notice once, although a session with checks and drills connects twice."""
-    from blackstart.plugin.display import DISPLAY
-    from blackstart.plugin.verify import report_step
-    from blackstart.ui.progress import NOTICE
-
     reported = config.stash.setdefault(_REPORTED_NOTICES, set())
     if label not in reported:
         reported.add(label)

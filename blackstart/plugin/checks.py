@@ -35,6 +35,7 @@ from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL
 from blackstart.runtime.redaction import REDACTED, mask, mask_record
 from blackstart.runtime.shipped import shipped_module_name
+lazy from blackstart.checking.accepted_failures import deferring_accepted
 
 WHERE = " +  where "
 NOTES = re.compile(r"\n\s*\n\s*Notes:")
@@ -77,7 +78,6 @@ class FindingsPlugin:
         inventory = self._inventory
         if inventory is None or not any(it.item for it in inventory.accept):
             return (yield)
-        from blackstart.checking.accepted_failures import deferring_accepted
 
         def scope(target: str | None) -> AbstractContextManager[None]:
             check = pyfuncitem.originalname.removeprefix("test_")

@@ -2,15 +2,14 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, date, datetime
-from typing import TYPE_CHECKING
 
 import pytest
 
-if TYPE_CHECKING:
-    from blackstart.model.faults.parameters import Value
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.faults.parameters import Value, strongest
+lazy from blackstart.model.site.consent_hint import consent_command, lacks_consent
+lazy from blackstart.model.site.inventory import Inventory
 
-    _Entries = list[tuple[str, str, str, Mapping[str, Value]]]
+type _Entries = list[tuple[str, str, str, Mapping[str, Value]]]
 
 _WANTED: pytest.StashKey[_Entries] = pytest.StashKey()
 _USED: pytest.StashKey[_Entries] = pytest.StashKey()
@@ -34,8 +33,6 @@ def consent_hints(
     config: pytest.Config, inventory: Inventory, selected: Iterable[str], day: date | None = None
 ) -> Iterator[str]:
     """Yield a command for each consent that the selected tests lack, today or on ``day``."""
-    from blackstart.model.site.consent_hint import consent_command, lacks_consent
-
     functions = set(map(_function_of, selected))
     by_host: dict[str, dict[str, dict[str, Value]]] = {}
     for function, host, fault, values in config.stash.get(_WANTED, []):
@@ -52,8 +49,6 @@ def consent_hints(
 
 
 def _merge(wanted: dict[str, Value], values: Mapping[str, Value]) -> None:
-    from blackstart.model.faults.parameters import strongest
-
     for name, value in values.items():
         wanted[name] = strongest([value, wanted.get(name, value)])
 

@@ -2,8 +2,7 @@
 
 ``blackstart.plugin`` registers it in a run that uses blackstart. Exit codes: 0 passed, 1 failed
 (which outranks unproven), 2 usage or inventory error, 3 unproven. An unproven drill is a failure in
-pytest, and ``broken`` in Allure. To start quickly, this module and those that it imports make slow
-imports only inside functions. It has no assertion: PYTEST_DONT_REWRITE.
+pytest, and ``broken`` in Allure. It has no assertion: PYTEST_DONT_REWRITE.
 """
 
 import gc
@@ -17,7 +16,6 @@ from functools import partial
 from inspect import isfunction
 from pathlib import Path
 from types import FunctionType
-from typing import TYPE_CHECKING
 
 import pytest
 
@@ -55,7 +53,11 @@ from blackstart.plugin.masking import MaskingPlugin
 from blackstart.plugin.missing_site import stop_without_site
 from blackstart.plugin.outcome import EXIT_CODES, ExitCodePlugin
 from blackstart.plugin.publishing import PUBLISHING
-from blackstart.plugin.pytest_private import is_replaced, require_supported_pytest
+from blackstart.plugin.pytest_private import (
+    hide_lazy_imports,
+    is_replaced,
+    require_supported_pytest,
+)
 from blackstart.plugin.reruns import NoRerunPlugin
 from blackstart.plugin.results import RESULTS, ScenarioRecordPlugin
 from blackstart.plugin.scenarios import (
@@ -83,16 +85,38 @@ from blackstart.plugin.targets import (
 from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
 from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
 from blackstart.plugin.verify import NO_XDIST
+from blackstart.runtime import invocation
 from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.runtime.shipped import resolve_shipped, shipped_module_name
 from blackstart.ui.streams import filter_streams
+lazy from blackstart.connect.access import ssh_runner
+lazy from blackstart.connect.locate import location_of
+lazy from blackstart.drills.engine import Drill
+lazy from blackstart.drills.safety.guard import check_waivers
+lazy from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
+lazy from blackstart.drivers.base import SiteDrivers
+lazy from blackstart.loader.inventory import load
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.pacing import scale_for_slow_hosts
+lazy from blackstart.plugin import service_source as sources
+lazy from blackstart.plugin.accounting import CheckCoverageTracker
+lazy from blackstart.plugin.checks import FindingsPlugin
+lazy from blackstart.plugin.custom_tests import CustomTestsPlugin
+lazy from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin, drill_observers
+lazy from blackstart.plugin.drill_forecast import DrillForecaster
+lazy from blackstart.plugin.gate import with_gate
+lazy from blackstart.plugin.known_state import with_known_state
+lazy from blackstart.plugin.last_reads import last_reads_of
+lazy from blackstart.plugin.outlook import RunPrecheckPlugin
+lazy from blackstart.plugin.own_reboot import move_own_reboot_last
+lazy from blackstart.plugin.service_source import ServiceLister
+lazy from blackstart.plugin.tally import DrillSummaryPlugin
+lazy from blackstart.plugin.targets import describe_planned_drill
+lazy from blackstart.plugin.twin_session import TwinSessionPlugin
+lazy from blackstart.runtime.location import HERE
+lazy from blackstart.runtime.permissions import private_umask
 
-if TYPE_CHECKING:
-    from blackstart.drills.engine import Drill
-    from blackstart.drivers.base import SiteDrivers
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.service_source import ServiceLister
-    from blackstart.plugin.twin_session import TwinSessionPlugin
+__dir__ = hide_lazy_imports(globals())
 
 __all__ = [
     "boot_graph",
@@ -260,14 +284,6 @@ def load_site(early_config: pytest.Config) -> None:
         suites.check_options(given)
         twin.check_options(given)
         if given.inventory is not None:
-            # Imported here, because pytest would treat this name as a hook at module level.
-            from blackstart.connect.locate import location_of
-            from blackstart.loader.inventory import load
-            from blackstart.model.site.pacing import scale_for_slow_hosts
-            from blackstart.runtime.invocation import pytest_command
-            from blackstart.runtime.location import HERE
-            from blackstart.runtime.permissions import private_umask
-
             twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
             unread = ExitStack()
@@ -281,9 +297,9 @@ def load_site(early_config: pytest.Config) -> None:
                 early_config.stash[SIMULATED] = SimulatedSitePlugin.from_options(given, inventory)
             words = [str(word) for word in early_config.invocation_params.args]
             if given.twin and twins is None:
-                location_of(inventory).enter(pytest_command(*words))
+                location_of(inventory).enter(invocation.pytest_command(*words))
                 with publisher.around_sandbox() as options:
-                    command = pytest_command(*options, *words)
+                    command = invocation.pytest_command(*options, *words)
                     twins = twin.become_reader_process(given, inventory, command)
             if twins is not None:
                 early_config.stash[TWINS] = twins
@@ -291,7 +307,7 @@ def load_site(early_config: pytest.Config) -> None:
             location = HERE if given.simulated else location_of(inventory)
             early_config.stash[UNASKED] = given.plan and not location.is_up
             if not early_config.stash[UNASKED]:
-                location.enter(pytest_command(*words))
+                location.enter(invocation.pytest_command(*words))
                 if inventory.rack is not None and not given.simulated:
                     early_config.stash[INVENTORY] = scale_for_slow_hosts(inventory, SLOWNESS)
             _prompt_for_passwords(given, inventory)
@@ -314,8 +330,6 @@ def _prompt_for_passwords(options: Namespace, inventory: Inventory) -> None:
     """
     is_real = inventory.rack is None and not (options.simulated or options.twin)
     if is_real and (options.arm or options.plan) and not options.parent_reports and os.isatty(0):
-        from blackstart.connect.access import ssh_runner
-
         try:
             with ssh_runner(inventory):
                 pass
@@ -331,8 +345,6 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     """
     is_serial = config.option.plan or (config.option.arm and not config.option.simulated)
     if config.option.arm and not (config.option.simulated or config.option.twin):
-        from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
-
         close_abandoned_reboots()
     if is_serial and any(config.getoption(name, None) for name in NO_XDIST if name != "dist"):
         vars(config.option).update(NO_XDIST)
@@ -370,16 +382,11 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(ScenarioResultPlugin(planned), "blackstart-scenarios")
     file, inventory = config.getoption("findings"), config.stash.get(INVENTORY, None)
     if inventory is not None:
-        from blackstart.plugin.custom_tests import CustomTestsPlugin
-
         config.pluginmanager.register(CustomTestsPlugin(config), "blackstart-own")
         service_drills = ServiceDrillsPlugin(config, inventory, _service_source)
         config.pluginmanager.register(service_drills, "blackstart-services")
         config.pluginmanager.register(LocalHostWarningPlugin(), "blackstart-local-host")
     if file or inventory is not None:
-        from blackstart.plugin.accounting import CheckCoverageTracker
-        from blackstart.plugin.checks import FindingsPlugin
-
         accounting = CheckCoverageTracker(config)
         config.pluginmanager.register(accounting, "blackstart-accounting")
         collected = FindingsPlugin(inventory, Path(file) if file else None, accounting)
@@ -388,9 +395,6 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(FastExitPlugin(), "blackstart-together")
     config.pluginmanager.register(SignalHandlingPlugin(), "blackstart-signals")
     if inventory is not None and not file:
-        from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin
-        from blackstart.plugin.tally import DrillSummaryPlugin
-
         display = config.stash[DISPLAY] = TerminalOutputPlugin(config)
         config.pluginmanager.register(display, "blackstart-display")
         site_to_arm = (
@@ -416,8 +420,6 @@ def _register_result_plugins(config: pytest.Config) -> None:
 
 def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
     """Return the source from which this run learns the services of its hosts."""
-    from blackstart.plugin import service_source as sources
-
     config = metafunc.config
     if SIMULATED in config.stash:
         return sources.SimulatedServiceLister(config.stash[SIMULATED].world)
@@ -436,20 +438,14 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     """
     config = session.config
     if INVENTORY in config.stash and config.getoption("allow_self"):
-        from blackstart.plugin.own_reboot import move_own_reboot_last
-
         move_own_reboot_last(session.items, config.stash[INVENTORY])
     if INVENTORY in config.stash and config.getoption("outlook"):
-        from blackstart.plugin.outlook import RunPrecheckPlugin
-
         precheck = RunPrecheckPlugin(config.stash[INVENTORY])
         config.pluginmanager.register(precheck, "blackstart-outlook")
 
 
 def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Item]) -> list[str]:
     """Print the drills that the user may not expect, and the plan if the rack is not running."""
-    from blackstart.plugin.targets import describe_planned_drill
-
     matches = [*describe_file_matches(config, items)]
     if not config.stash.get(UNASKED, False):
         return matches
@@ -466,8 +462,6 @@ def pytest_report_collectionfinish(config: pytest.Config, items: list[pytest.Ite
 def _parse_waivers(given: list[str]) -> dict[str, str]:
     if not given:
         return {}
-    from blackstart.drills.safety.guard import check_waivers
-
     parts = [text.partition("=") for text in given]
     waived = {name: reason.strip() for name, _, reason in parts}
     check_waivers(waived)
@@ -603,12 +597,6 @@ def site(
 @pytest.fixture
 def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     """Return the ``Drill`` with which a scenario injects its fault and states its invariants."""
-    from blackstart.connect.locate import location_of
-    from blackstart.drills.engine import Drill
-    from blackstart.plugin.display import drill_observers
-    from blackstart.plugin.drill_forecast import DrillForecaster
-    from blackstart.plugin.last_reads import last_reads_of
-
     config = request.config
     results = config.stash[RESULTS]
     run = results.run_of(request.node)
@@ -625,9 +613,6 @@ def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
         terms = replace(terms, leases=twins.leases, environment=twins.environment)
         terms = replace(terms, armed=site.inventory.site, attended=True)
     elif simulated is None:
-        from blackstart.plugin.gate import with_gate
-        from blackstart.plugin.known_state import with_known_state
-
         terms = with_gate(config, site, terms)
         if site.inventory.rack is None:
             terms = with_known_state(request, site.inventory, terms)

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.runtime.shipped import TESTS, resolve_shipped
+lazy from blackstart.loader.document import UnreadableYamlError, read_yaml
 
 _USAGE = re.compile(
     rb"^[ \t]*(from blackstart(\.[\w.]+)? import|import ([\w.]+, *)*blackstart\b"
@@ -85,8 +86,6 @@ def _is_inventory(file: Path) -> bool:
     text = _read(file).decode("utf-8-sig", "replace")
     if not all(key in text for key in _REQUIRED_KEYS):
         return False
-    from blackstart.loader.document import UnreadableYamlError, read_yaml
-
     try:
         data = read_yaml(text).data
     except UnreadableYamlError:

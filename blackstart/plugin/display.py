@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import pytest
 
@@ -15,13 +15,27 @@ from blackstart.plugin.targets import lacks_target
 from blackstart.runtime.redaction import mask
 from blackstart.ui.heartbeat import ProgressHeartbeat
 from blackstart.ui.streams import can_redraw, sanitize
-
-if TYPE_CHECKING:
-    from blackstart.drills.engine.observers import CompositeDrillObserver
-    from blackstart.drivers.base import Clock
-    from blackstart.reports.drill.summary import DrillSummary
-    from blackstart.ui.console import EscapingConsole
-    from blackstart.ui.status import StatusLine
+lazy from blackstart.drills.engine.observers import (
+    CompositeDrillObserver,
+    ProgressPrinter,
+    UncapturedOutputObserver,
+)
+lazy from blackstart.drivers.base import Clock
+lazy from blackstart.plugin.drill_heartbeat import DrillHeartbeat
+lazy from blackstart.plugin.unblocked import NonBlockingWriter
+lazy from blackstart.reports.drill.allure_live import AllureObserver
+lazy from blackstart.reports.drill.files import EvidenceFileWriter
+lazy from blackstart.reports.drill.omissions import omission_lines
+lazy from blackstart.reports.drill.summary import DrillSummary
+lazy from blackstart.reports.drill.terminal import (
+    BriefProgressPrinter,
+    DrillSummaryPrinter,
+    FaultPlanPrinter,
+    label_style,
+)
+lazy from blackstart.ui.console import EscapingConsole
+lazy from blackstart.ui.status import StatusLine
+lazy from blackstart.ui.terminal import LABEL_WIDTH, format_line, print_line
 
 DISPLAY: pytest.StashKey[TerminalOutputPlugin] = pytest.StashKey()
 LOG = pytest.StashKey[Path]()
@@ -53,8 +67,6 @@ class TerminalOutputPlugin:
                 copy, "w", encoding=sys.stdout.encoding, errors="backslashreplace"
             )
         if self._terminal is not None and can_redraw(self._terminal) and _captures_output(config):
-            from blackstart.ui.status import StatusLine
-
             self._status = StatusLine(self._terminal)
         self._step, self._step_began = "", 0.0
         self._heartbeat = ProgressHeartbeat(self._print_step)
@@ -65,15 +77,10 @@ class TerminalOutputPlugin:
 
     @cached_property
     def _console(self) -> EscapingConsole:
-        from blackstart.ui.console import EscapingConsole
-
         return EscapingConsole(file=self._terminal, highlight=False)
 
     def print(self, label: str, text: str, style: str = "") -> None:
         """Print a labelled line; without a ``style``, the label selects its colour."""
-        from blackstart.reports.drill.terminal import label_style
-        from blackstart.ui.terminal import format_line, print_line
-
         self._heartbeat.postpone()
         if self._terminal is None:
             self.write_plain(format_line(label, text).rstrip())
@@ -91,8 +98,6 @@ class TerminalOutputPlugin:
 
     def print_formatted(self, line: str) -> None:
         """Print a line that ``format_line`` has made."""
-        from blackstart.ui.terminal import LABEL_WIDTH
-
         self.print(line[:LABEL_WIDTH].rstrip(), line[LABEL_WIDTH:])
 
     def write_plain(self, line: str) -> None:
@@ -129,8 +134,6 @@ class TerminalOutputPlugin:
 
     def _print_step(self) -> None:
         """Print the current step without pytest's reporter, which is not thread-safe."""
-        from blackstart.ui.terminal import format_line
-
         if self._log_descriptor is not None:
             text = f"{self._step} ({time.monotonic() - self._step_began:.0f} s so far)"
             os.write(self._log_descriptor, f"{sanitize(format_line('', text))}\n".encode())
@@ -202,8 +205,6 @@ class TerminalOutputPlugin:
     def print_omissions(self) -> None:
         """Print the new gaps of this run's drills, and count what they did not test."""
         if self.summaries:
-            from blackstart.reports.drill.omissions import omission_lines
-
             for label, text in omission_lines(self.summaries, len(self.untried_services)):
                 self.print(label, text)
 
@@ -249,22 +250,6 @@ def drill_observers(
     config: pytest.Config, clock: Clock, *, simulated: bool
 ) -> CompositeDrillObserver:
     """Return the observers of one drill: terminal output, evidence files, and Allure."""
-    from blackstart.drills.engine.observers import (
-        CompositeDrillObserver,
-        ProgressPrinter,
-        UncapturedOutputObserver,
-    )
-    from blackstart.plugin.drill_heartbeat import DrillHeartbeat
-    from blackstart.plugin.unblocked import NonBlockingWriter
-    from blackstart.reports.drill.allure_live import AllureObserver
-    from blackstart.reports.drill.files import EvidenceFileWriter
-    from blackstart.reports.drill.terminal import (
-        BriefProgressPrinter,
-        DrillSummaryPrinter,
-        FaultPlanPrinter,
-    )
-    from blackstart.ui.console import EscapingConsole
-
     if DISPLAY not in config.stash:
         config.stash[DISPLAY] = TerminalOutputPlugin(config)
     display = config.stash[DISPLAY]

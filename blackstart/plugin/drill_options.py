@@ -5,7 +5,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING
 from uuid import uuid4
 
 import pytest
@@ -19,9 +18,12 @@ from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.simulated import unsupported_command
 from blackstart.plugin.targets import is_selected_by_name
 from blackstart.plugin.user_code import runs_user_code
-
-if TYPE_CHECKING:
-    from blackstart.drills.safety.options import DrillOptions
+lazy from blackstart.drills.safety.options import DrillOptions, unused_path
+lazy from blackstart.drills.safety.state_directory import machine_directory
+lazy from blackstart.model.values.durations import parse_duration
+lazy from blackstart.plugin.identity import choose_name, identify, recorded_names
+lazy from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
+lazy from blackstart.reports.drill.previous_times import past_drills
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
 _RUN_ID = pytest.StashKey[str]()
@@ -33,13 +35,6 @@ TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
 
 def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
     """Return the options of a test's drill on a real site. Raises ``UsageError``."""
-    from blackstart.drills.safety.options import DrillOptions, unused_path
-    from blackstart.drills.safety.state_directory import machine_directory
-    from blackstart.model.values.durations import parse_duration
-    from blackstart.plugin.identity import identify
-    from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
-    from blackstart.reports.drill.previous_times import past_drills
-
     config, marker = item.config, item.get_closest_marker("drill")
     if marker is None or "budget" not in marker.kwargs:
         raise UsageError(f"{item.nodeid}: add @pytest.mark.drill(fault=..., budget='5m')")
@@ -88,8 +83,6 @@ def _run_id(config: pytest.Config) -> str:
 
 def named_options(item: pytest.Item, site: str, namesakes: Iterable[pytest.Item]) -> DrillOptions:
     """Return ``terms_of`` a test that is about to run, with its name in the site's record."""
-    from blackstart.plugin.identity import choose_name, recorded_names
-
     options = terms_of(item, is_unattended=item.config.getoption("unattended"))
     recorded = recorded_names(options.drills, site)
     return replace(options, scenario=choose_name(item, namesakes, recorded))

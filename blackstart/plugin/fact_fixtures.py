@@ -3,29 +3,44 @@
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
+lazy import allure
 
 from blackstart.errors import DriverError, Unproven
 from blackstart.plugin.census import read_cluster_views, read_site
-
-if TYPE_CHECKING:
-    from blackstart.drivers.base import SiteDrivers
-    from blackstart.model.hosts.boot import HostBootFacts
-    from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
-    from blackstart.model.outages.boot_graph import BootGraph
-    from blackstart.model.outages.boot_schedule import BootPredictionInputs
-    from blackstart.model.results.finding import Finding
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
-    from blackstart.model.snapshots.facts import SiteFacts
-    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-    from blackstart.model.values.observed import Observed
-    from blackstart.observe.hoststate.model import HostState
-    from blackstart.predict.power.forecast import PowerForecast
-    from blackstart.predict.upgrades.pending import PendingUpgrade
-
+lazy from blackstart.checking.state_gaps import STATES_DISABLED
+lazy from blackstart.drivers.base import SiteDrivers
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts
+lazy from blackstart.model.outages.boot_graph import BootGraph
+lazy from blackstart.model.outages.boot_schedule import BootPredictionInputs
+lazy from blackstart.model.results.finding import Finding
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.snapshots.cluster import CLUSTERS, Cluster, MachineClusterReport
+lazy from blackstart.model.snapshots.facts import SiteFacts
+lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+lazy from blackstart.model.values.observed import Observed
+lazy from blackstart.observe.clusters.merge import merge
+lazy from blackstart.observe.collect.snapshots import FACTS, HOSTS, READINESS
+lazy from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.plugin.display import DISPLAY, is_brief
+lazy from blackstart.plugin.engine import read_states_on_workers, read_upgrades_on_workers
+lazy from blackstart.predict.forecast.boot_inputs import boot_inputs_of
+lazy from blackstart.predict.graph.build import boot_graph as built
+lazy from blackstart.predict.graph.builder import boot_inputs
+lazy from blackstart.predict.graph.outlook import predict_cold_start
+lazy from blackstart.predict.power.forecast import NO_UPS, PowerForecast, site_forecast
+lazy from blackstart.predict.power.page import save_forecast
+lazy from blackstart.predict.power.timeline import render_svg_file
+lazy from blackstart.predict.upgrades.collect import (
+    read_pending_upgrades,
+    summarise_pending_upgrades,
+)
+lazy from blackstart.predict.upgrades.pending import PendingUpgrade
+lazy from blackstart.reports.drill.previous_times import boot_recovery_history, measured_stops
+lazy from blackstart.verify.verification.observe import read_states
 
 HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
 """The states that ``verify`` has read before the checks."""
@@ -46,9 +61,6 @@ def raw_facts(request: pytest.FixtureRequest, inventory: Inventory) -> Mapping[s
 @pytest.fixture(scope="session")
 def facts(raw_facts: Mapping[str, Any]) -> SiteFacts:
     """Return the current state of the site's nodes, guests and mounts."""
-    from blackstart.model.snapshots.facts import SiteFacts
-    from blackstart.observe.collect.snapshots import FACTS
-
     found = raw_facts[FACTS]
     if isinstance(found, DriverError):
         raise Unproven(f"the site could not be read: {found}")
@@ -58,8 +70,6 @@ def facts(raw_facts: Mapping[str, Any]) -> SiteFacts:
 @pytest.fixture(scope="session")
 def host_boot_facts(raw_facts: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
     """Return each host's boot configuration and state, by host name."""
-    from blackstart.observe.collect.snapshots import HOSTS
-
     found: Mapping[str, HostBootFacts] | DriverError = raw_facts[HOSTS]
     if isinstance(found, DriverError):
         raise Unproven(f"no host could be read: {found}")
@@ -69,9 +79,6 @@ def host_boot_facts(raw_facts: Mapping[str, Any]) -> Mapping[str, HostBootFacts]
 @pytest.fixture(scope="session")
 def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
     """Return what each host runs, answers and stores. Hosts that were not read are left out."""
-    from blackstart.checking.state_gaps import STATES_DISABLED
-    from blackstart.verify.verification.observe import read_states
-
     config, engine = request.config, request.config.getoption("engine")
     if engine is None and HOST_STATES not in config.stash:
         return read_states(request.getfixturevalue("site"))
@@ -79,8 +86,6 @@ def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
         return config.stash.get(HOST_STATES, None) or STATES_DISABLED
     if engine is None:
         return config.stash[HOST_STATES]
-    from blackstart.plugin.engine import read_states_on_workers
-
     return read_states_on_workers(engine, request.getfixturevalue("inventory"))
 
 
@@ -96,8 +101,6 @@ def observed_views(
     views: Mapping[str, MachineClusterReport],
 ) -> Mapping[str, Observed[MachineClusterReport]]:
     """Return each machine's report as a fact, which is unknown if the report has an error."""
-    from blackstart.model.values.observed import Observed
-
     return {
         name: Observed(source=f"ssh {name}", error=view.error)
         if view.error
@@ -111,9 +114,6 @@ def clusters(
     request: pytest.FixtureRequest, inventory: Inventory, facts: SiteFacts
 ) -> tuple[Cluster, ...]:
     """Return the site's clusters, with the health of their members and the holders of roles."""
-    from blackstart.model.snapshots.cluster import CLUSTERS
-    from blackstart.observe.clusters.merge import merge
-
     merged = merge(inventory, *_survey(request, inventory), facts)
     if file := request.config.getoption("clusters_file", None):
         Path(file).write_bytes(CLUSTERS.dump_json(merged))
@@ -133,17 +133,10 @@ def pending_upgrades(
     host_boot_facts: Mapping[str, HostBootFacts],
 ) -> Mapping[str, PendingUpgrade]:
     """Return each host's pending upgrades. A check that uses this runs only before an upgrade."""
-    from blackstart.predict.upgrades.collect import (
-        read_pending_upgrades,
-        summarise_pending_upgrades,
-    )
-
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:
         dues = read_pending_upgrades(request.getfixturevalue("site").runner, host_boot_facts)
     else:
-        from blackstart.plugin.engine import read_upgrades_on_workers
-
         dues = read_upgrades_on_workers(engine, inventory, host_boot_facts)
     if file is not None:
         Path(file).write_text(
@@ -155,9 +148,6 @@ def pending_upgrades(
 @pytest.fixture(scope="session")
 def hypervisor_and_bmc_facts(raw_facts: Mapping[str, Any]) -> HypervisorAndBmcFacts:
     """Return the data from hypervisors' APIs, BMCs and configuration backups."""
-    from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
-    from blackstart.observe.collect.snapshots import READINESS
-
     found = raw_facts.get(READINESS, HypervisorAndBmcFacts())
     if isinstance(found, DriverError):
         raise Unproven(f"the site could not be read: {found}")
@@ -192,21 +182,12 @@ def boot_graph(
     hypervisor_and_bmc_facts: HypervisorAndBmcFacts,
 ) -> BootGraph:
     """Return the graph of the site's boot dependencies after a cold start."""
-    from blackstart.predict.graph.build import boot_graph as built
-    from blackstart.predict.graph.builder import boot_inputs
-
     return built(boot_inputs(inventory, facts, host_boot_facts, hypervisor_and_bmc_facts.proxmox))
 
 
 @pytest.fixture
 def boot_prediction(site: SiteDrivers, pytestconfig: pytest.Config) -> BootPredictionInputs:
     """Predict when each part of the site is up after a cold start, from facts and past drills."""
-    from blackstart.plugin.display import DISPLAY, is_brief
-    from blackstart.predict.forecast.boot_inputs import boot_inputs_of
-    from blackstart.predict.graph.build import boot_graph as built
-    from blackstart.predict.graph.outlook import predict_cold_start
-    from blackstart.reports.drill.previous_times import boot_recovery_history
-
     display = pytestconfig.stash.get(DISPLAY, None)
     if display and is_brief(pytestconfig) and not site.simulated:  # it can take minutes
         display.print("read", "each host's boot configuration, to predict the start order")
@@ -219,10 +200,6 @@ def boot_prediction(site: SiteDrivers, pytestconfig: pytest.Config) -> BootPredi
 @pytest.fixture(scope="session")
 def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> PowerForecast:
     """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
-    from blackstart.predict.power.forecast import NO_UPS, site_forecast
-    from blackstart.predict.power.page import save_forecast
-    from blackstart.reports.drill.previous_times import measured_stops
-
     config = request.config
     drills = config.invocation_params.dir / str(config.getoption("drills"))
     forecast = None
@@ -235,9 +212,5 @@ def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> Powe
     if forecast is None:
         pytest.skip(NO_UPS)
     if with_allure:
-        import allure
-
-        from blackstart.predict.power.timeline import render_svg_file
-
         allure.attach(render_svg_file(forecast), "Power failure", allure.attachment_type.SVG)
     return forecast

@@ -5,7 +5,6 @@ import os
 from collections.abc import Generator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 from warnings import WarningMessage
 from xml.etree import ElementTree
 
@@ -15,9 +14,9 @@ from blackstart.plugin.outcome import FailureText
 from blackstart.plugin.pytest_private import convert_before_shortening, log_file_handler
 from blackstart.runtime.redaction import REDACTED, mask, mask_element, without_secrets
 from blackstart.runtime.shipped import shipped_module_name
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.reports.drill.allure_logger import replace_file_logger
+lazy from blackstart.secrets import register_secrets
 
 MAX_OPERAND_LENGTH = 240
 """The characters that a failed comparison shows of each side, if one has a secret."""
@@ -39,8 +38,6 @@ class MaskingPlugin:
         if (handler := log_file_handler(config)) is not None:
             handler.setFormatter(_MaskingFormatter(handler.formatter or logging.Formatter()))
         if results := config.getoption("allure_report_dir", None):
-            from blackstart.reports.drill.allure_logger import replace_file_logger
-
             config.add_cleanup(replace_file_logger(config.invocation_params.dir / results))
 
     def pytest_make_parametrize_id(self, val: object, argname: str) -> str | None:
@@ -55,8 +52,6 @@ class MaskingPlugin:
             self.pytest_sessionstart(session)
         has_user_code = any(shipped_module_name(item.path) is None for item in session.items)
         if self._inventory is not None and has_user_code:
-            from blackstart.secrets import register_secrets
-
             register_secrets(self._inventory.model_dump())
 
     @pytest.hookimpl(tryfirst=True)

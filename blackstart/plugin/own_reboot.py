@@ -18,6 +18,7 @@ from blackstart.plugin.targets import target_of
 from blackstart.reports.drill.allure_logger import discard_further_results
 from blackstart.runtime.invocation import inventory_file
 from blackstart.runtime.shipped import is_source_copy, shipped_module_name
+lazy from blackstart.verify.automation.own_reboot import announce_reboot
 
 SCENARIO = "test_node_reboot"
 
@@ -64,8 +65,6 @@ class PytestHandOver:
 
     def announce(self, node: str, due: datetime) -> list[str]:
         """Send the notification, and return an error for each failed delivery."""
-        from blackstart.verify.automation.own_reboot import announce_reboot
-
         inventory = self.item.stash[DRILL].inventory
         return announce_reboot(inventory, node, due) if self.settings.is_published else []
 

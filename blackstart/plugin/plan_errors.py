@@ -7,6 +7,13 @@ import pytest
 from blackstart.errors import Unproven
 from blackstart.plugin.display import DISPLAY
 from blackstart.plugin.scenarios import DRILL
+lazy from blackstart.drills.engine.later_faults import may_inject_after
+lazy from blackstart.drills.engine.scenario_errors import (
+    describe_in_plan,
+    error_chain,
+    is_failure,
+    may_be_side_effect,
+)
 
 INCOMPLETE = "the rest of the test was not planned, and may inject another fault"
 
@@ -40,9 +47,6 @@ def _run_phase(item: pytest.Item, phase: str) -> Generator[None]:
     except (Exception, pytest.fail.Exception, BaseExceptionGroup) as error:
         if not _is_tolerated(item, phase, error):
             raise
-        from blackstart.drills.engine.later_faults import may_inject_after
-        from blackstart.drills.engine.scenario_errors import describe_in_plan
-
         if phase == "setup" or may_inject_after(error):
             caught = item.stash[DRILL].blocks.unreported_error(over=False)
             raise caught or Unproven(describe_in_plan(error, INCOMPLETE)) from None
@@ -55,8 +59,6 @@ def _is_tolerated(item: pytest.Item, phase: str, error: BaseException) -> bool:
     drill = item.stash.get(DRILL, None)
     if drill is None or not drill.options.has_user_code:
         return False
-    from blackstart.drills.engine.scenario_errors import error_chain, is_failure, may_be_side_effect
-
     escaped = [block.escaped_error for block in drill.blocks.all]
     if not may_be_side_effect(error) or any(cause in escaped for cause in error_chain(error)):
         return False

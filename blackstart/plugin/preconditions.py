@@ -16,6 +16,7 @@ from blackstart.model.outages.operation import parse_act
 from blackstart.model.snapshots.precondition_facts import SiteActivity
 from blackstart.observe.collect.activity import read_activity
 from blackstart.plugin.fact_fixtures import SERVICE_FINDINGS
+from blackstart.plugin.pytest_private import hide_lazy_imports
 from blackstart.plugin.verify import report_step
 from blackstart.verify.verification.preconditions import (
     PROBLEMS,
@@ -23,6 +24,9 @@ from blackstart.verify.verification.preconditions import (
     find_problems,
     find_silent_machines,
 )
+lazy from blackstart.plugin.engine import read_activity_on_workers
+
+__dir__ = hide_lazy_imports(globals())
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -44,8 +48,6 @@ def _write_preconditions(request: pytest.FixtureRequest) -> Iterator[None]:
     read: Callable[..., SiteActivity]
     site = None if engine else fixture("site")
     if site is None:
-        from blackstart.plugin.engine import read_activity_on_workers
-
         read = partial(read_activity_on_workers, engine, inventory)
     else:
         read = partial(read_activity, site)

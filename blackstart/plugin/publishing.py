@@ -5,7 +5,6 @@ import sys
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
@@ -22,10 +21,11 @@ from blackstart.runtime.directories import (
     using_directories,
 )
 from blackstart.runtime.shipped import resolve_shipped
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.verify.automation.drill_run import DrillRun
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.allure_results import write_allure_results
+lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
+lazy from blackstart.verify.automation.drill_run import DrillRun
+lazy from blackstart.verify.automation.notify import list_journal_files, notify_about_drills
 
 PUBLISHING: pytest.StashKey[PublishingPlugin] = pytest.StashKey()
 PARENT_REPORTS = "--parent-reports"
@@ -113,9 +113,6 @@ class PublishingPlugin:
         return self._stores_drills and not is_left_out
 
     def _begin_run(self) -> None:
-        from blackstart.verify.automation.drill_run import DrillRun
-        from blackstart.verify.automation.notify import list_journal_files
-
         self._run = DrillRun(self._inventory, self._kind, self._drills, self.reports)
         if self._options.unattended:
             self._earlier_journals = list_journal_files(self._drills)
@@ -161,8 +158,6 @@ class PublishingPlugin:
             (self.reports / DRILL_LOG).write_text("")
             config.stash[LOG] = self.reports / DRILL_LOG
         if self._kind is SiteKind.REAL:
-            from blackstart.plugin.allure_results import write_allure_results
-
             write_allure_results(config, self.reports / ALLURE_RESULTS)
 
     @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -188,8 +183,6 @@ class PublishingPlugin:
         is_real = self._kind is SiteKind.REAL
         with using_directories(SiteDirectories(self._find_results())), suppress(KeyboardInterrupt):
             if is_real and self._options.unattended and self._has_drills:
-                from blackstart.verify.automation.notify import notify_about_drills
-
                 earlier = self._earlier_journals
                 notify_about_drills(self._inventory, self._drills, earlier, self._exit_code)
             run.publish(with_allure=self._can_run_allure())
@@ -197,8 +190,6 @@ class PublishingPlugin:
 
     def _can_run_allure(self) -> bool:
         """Return false after Ctrl-C, or if Allure would have to be installed from the rack."""
-        from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
-
         if self._exit_code == pytest.ExitCode.INTERRUPTED:
             return False
         return self._inventory.rack is None or allure_cli_path(cache_directory()).exists()

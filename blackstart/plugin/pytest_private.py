@@ -8,8 +8,12 @@ import logging
 from collections.abc import Callable, Set
 from dataclasses import dataclass
 from functools import partial
+from types import LazyImportType
 
 import pytest
+lazy from _pytest._io.saferepr import SafeRepr, saferepr_unlimited
+lazy from _pytest.mark import KeywordMatcher
+lazy from _pytest.mark.expression import Expression
 
 PYTEST_MODULES = "_pytest."
 """The prefix of the modules that implement pytest's own hooks and fixtures."""
@@ -67,12 +71,17 @@ def is_requested_by_drill(metafunc: pytest.Metafunc, name: str) -> bool:
     return not is_replaced(test, name)
 
 
+def hide_lazy_imports(namespace: dict[str, object]) -> Callable[[], list[str]]:
+    """Return a ``__dir__`` for a plugin module, which omits the imports that are still lazy.
+
+    pytest searches a plugin for fixtures by reading every attribute, which would import them all.
+    """
+    return lambda: [name for name, value in namespace.items() if type(value) is not LazyImportType]
+
+
 def matches_keywords(expression: str, keywords: Set[str]) -> bool:
     """Return whether a ``-k`` expression selects a test with these keywords; true if unknown."""
     try:
-        from _pytest.mark import KeywordMatcher
-        from _pytest.mark.expression import Expression
-
         return Expression.compile(expression).evaluate(KeywordMatcher(keywords))
     except Exception:  # pytest itself reports an invalid expression, with a private error class
         return True
@@ -83,8 +92,6 @@ def convert_before_shortening(convert: Callable[[str], str]) -> Callable[[], Non
 
     Returns a function that undoes this.
     """
-    from _pytest._io.saferepr import SafeRepr, saferepr_unlimited
-
     original = SafeRepr.repr
 
     def converted_repr(self: SafeRepr, value: object) -> str:

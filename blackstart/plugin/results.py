@@ -9,16 +9,14 @@ from collections import defaultdict
 from collections.abc import Generator, Iterator
 from traceback import walk_tb
 from types import CodeType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
 from blackstart.plugin.outcome import HAS_RESULT, ExitCodePlugin
 from blackstart.plugin.reruns import FIRST_ERROR
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.scenario_run import ScenarioRun
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.scenario_run import ScenarioRun
 
 RESULTS: pytest.StashKey[ScenarioRecordPlugin] = pytest.StashKey()
 
@@ -47,8 +45,6 @@ class ScenarioRecordPlugin:
     def run_of(self, item: pytest.Item) -> ScenarioRun | None:
         """Return the run of the current test, and start it if necessary. A plan has none."""
         if self._run is None and not item.config.getoption("plan"):
-            from blackstart.plugin.scenario_run import ScenarioRun
-
             self._run = ScenarioRun(item, self._inventory, self.namesakes[item.name])
             item.stash[HAS_RESULT] = True
         return self._run

@@ -5,7 +5,6 @@ from collections.abc import Callable, Generator
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from types import FunctionType
-from typing import TYPE_CHECKING
 
 import pytest
 
@@ -13,11 +12,12 @@ from blackstart.errors import ScenarioError, Unproven, format_location, scenario
 from blackstart.plugin.file_matches import find_other_faults
 from blackstart.plugin.pytest_private import fixture_definitions, is_requested_by_drill
 from blackstart.runtime.signals import signals_as_interrupts
-
-if TYPE_CHECKING:
-    from blackstart.drills.engine import Drill
-    from blackstart.model.site.inventory import Inventory
-
+lazy from blackstart.copies.rehearsal.model import RehearsalPlan
+lazy from blackstart.drills.engine import Drill
+lazy from blackstart.drills.engine.scenario_lint import lint_scenario
+lazy from blackstart.drills.engine.source import find_shadowed_test_line, parse_source_file
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.targets import FIXTURES, parameters_of
 
 DRILL: pytest.StashKey[Drill] = pytest.StashKey()
 """The stash key for the ``Drill`` of a test, set once its fixture exists."""
@@ -53,8 +53,6 @@ class ScenarioResultPlugin:
         """Cache the source of all scenarios now, because a file may be edited during the run."""
         drills = (item for item in session.items if item.get_closest_marker("drill") is not None)
         for file in dict.fromkeys(str(item.path) for item in drills):
-            from blackstart.drills.engine.source import parse_source_file
-
             parse_source_file(file)
 
     @pytest.hookimpl(tryfirst=True)
@@ -76,10 +74,6 @@ class ScenarioResultPlugin:
                 raise Unproven(f"{reason}, so nothing is proven; {TARGETS}")
 
     def _lint_scenario(self, item: pytest.Item, inventory: Inventory) -> None:
-        from blackstart.drills.engine import Drill
-        from blackstart.drills.engine.scenario_lint import lint_scenario
-        from blackstart.plugin.targets import FIXTURES, parameters_of
-
         function = getattr(item, "function", None)
         targets = {
             name: value for name, value in parameters_of(item).items() if value and name in FIXTURES
@@ -133,8 +127,6 @@ class ScenarioResultPlugin:
 
 def _reject_duplicate_name(item: pytest.Item) -> None:
     """Raise ``ScenarioError`` if two scenarios in a file have the same name; only one would run."""
-    from blackstart.drills.engine.source import find_shadowed_test_line
-
     name = str(getattr(item, "originalname", item.name))
     hidden = find_shadowed_test_line(str(item.path), name)
     if hidden:
@@ -169,8 +161,6 @@ def parametrize_batches(metafunc: pytest.Metafunc) -> None:
         skip = pytest.mark.skip(reason=NOT_PLANNED)
         metafunc.parametrize(FIXTURE, [pytest.param(None, marks=skip)])
         return
-    from blackstart.copies.rehearsal.model import RehearsalPlan
-
     planned = RehearsalPlan.model_validate_json(Path(file).read_text())
     if re.fullmatch(r"rehearsal-\d+\.json", Path(file).name):
         with suppress(OSError):  # the parent also removes it, unless it is killed

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Generator, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
@@ -25,12 +25,26 @@ from blackstart.plugin.targets import (
     is_selected_by_name,
     suggest_consent,
 )
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.observe.services.choice import ServiceSelection
-    from blackstart.observe.services.model import HostServices
-    from blackstart.plugin.service_source import ServiceLister
+lazy from blackstart.model.faults.parameters import UNITS
+lazy from blackstart.model.faults.table import SHIPPED
+lazy from blackstart.model.hypervisors.guest_access import (
+    enterable_containers,
+    service_access_refusal,
+)
+lazy from blackstart.model.outages.subjects import hosts_with_login
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.observe.services.choice import ServiceSelection, choose
+lazy from blackstart.observe.services.clients import count_dependents
+lazy from blackstart.observe.services.consent import missing_consent
+lazy from blackstart.observe.services.model import HostServices
+lazy from blackstart.observe.services.report import (
+    describe_choice,
+    describe_undrilled,
+    proposed_units,
+    untried_services,
+)
+lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.service_source import ServiceLister
 
 NO_UNITS = (
     "no consent to {fault} has `units:`, which selects the services (docs/how-to/services.md)"
@@ -132,9 +146,6 @@ class ServiceDrillsPlugin:
         return [host for host in hosts if fault in self._inventory.may_break(host)]
 
     def _reachable_hosts(self) -> list[str]:
-        from blackstart.model.hypervisors.guest_access import enterable_containers
-        from blackstart.model.outages.subjects import hosts_with_login
-
         return [*hosts_with_login(self._inventory), *enterable_containers(self._inventory)]
 
     def _wanted_units(self, scenario: pytest.Function, fault: str) -> dict[str, tuple[str, ...]]:
@@ -149,9 +160,6 @@ class ServiceDrillsPlugin:
         return dict.fromkeys(hosts, ("all",)) if self._source.consent_assumed and is_named else {}
 
     def _select(self, fault: str, wanted: Mapping[str, tuple[str, ...]]) -> _ServiceSelection:
-        from blackstart.model.hypervisors.guest_access import service_access_refusal
-        from blackstart.observe.services.choice import choose
-
         selection = _ServiceSelection()
         for host, services in self._source.read(wanted).items():
             if isinstance(services, str):
@@ -190,9 +198,6 @@ class ServiceDrillsPlugin:
         self, fault: str, selection: _ServiceSelection, names: tuple[str, ...]
     ) -> None:
         """Apply each name of ``--set`` to the hosts that run it and, if any does, that allow it."""
-        from blackstart.observe.services.choice import choose
-        from blackstart.observe.services.consent import missing_consent
-
         kept: set[ServiceTarget] = set()
         for name in names:
             targets = [
@@ -242,20 +247,12 @@ class ServiceDrillsPlugin:
         return {getattr(_parameter_of(item), "host", "") for item in self._selected.values()}
 
     def _rank(self, item: pytest.Item) -> int:
-        from blackstart.observe.services.clients import count_dependents
-
         target = _parameter_of(item)
         assert isinstance(target, ServiceTarget)
         return -count_dependents(self._source.clients(), target.host, target.key)
 
     def _describe_plan(self, fault: str, item: pytest.Item) -> Iterator[str]:
         """Yield what was chosen on each host, and propose ``units:`` where there is none."""
-        from blackstart.observe.services.report import (
-            describe_choice,
-            describe_undrilled,
-            proposed_units,
-        )
-
         source, selection = self._source, self._selections.get(fault, _ServiceSelection())
         for host, choice in selection.choices.items():
             if host in self._selected_hosts or (choice.omitted and not choice.chosen):
@@ -294,13 +291,9 @@ class ServiceDrillsPlugin:
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self) -> None:
         """Print what a plan has chosen. Count the services that a run omits, or list them."""
-        from blackstart.plugin.display import DISPLAY
-
         display = self._config.stash.get(DISPLAY, None)
         if display is None or not self._selected:
             return
-        from blackstart.observe.services.report import untried_services
-
         for line in self._lines:
             display.print("services", line)
         is_run = not (self._config.getoption("plan") or self._config.option.collectonly)
@@ -337,9 +330,6 @@ def _fault_of(item: pytest.Item) -> str:
 
 
 def _require_fault_with_units(metafunc: pytest.Metafunc, fault: str) -> None:
-    from blackstart.model.faults.parameters import UNITS
-    from blackstart.model.faults.table import SHIPPED
-
     able = [name for name, row in SHIPPED.items() if UNITS in row.parameters]
     if fault not in able:
         raise pytest.UsageError(

@@ -2,12 +2,10 @@
 
 import hashlib
 import re
-from typing import TYPE_CHECKING
 
 import pytest
 
-if TYPE_CHECKING:
-    from blackstart.observe.services.model import HostService, HostServices
+lazy from blackstart.observe.services.model import HostService, HostServices
 
 
 def id_for_name(host: str, name: str) -> str:

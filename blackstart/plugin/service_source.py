@@ -4,20 +4,21 @@ import argparse
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
+lazy from collections.abc import Callable
+lazy from contextlib import AbstractContextManager
 
 from blackstart.errors import BlackstartError
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from contextlib import AbstractContextManager
-
-    from blackstart.copies.twin.site.plan import TwinSitePlan
-    from blackstart.drivers.base import CommandRunner, SiteDrivers
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.observe.services.clients import Clients
-    from blackstart.observe.services.model import HostServices
-    from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.copies.twin.site.plan import TwinSitePlan
+lazy from blackstart.drivers.base import CommandRunner, SiteDrivers
+lazy from blackstart.drivers.container_guests import with_container_guests
+lazy from blackstart.model.hypervisors.guest_access import enterable_containers
+lazy from blackstart.model.outages.subjects import hosts_with_login
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.observe.hoststate.reading.dependency_survey import survey_states
+lazy from blackstart.observe.services.clients import Clients, clients_by_service
+lazy from blackstart.observe.services.collect import read_hosts
+lazy from blackstart.observe.services.model import HostService, HostServices
+lazy from blackstart.practice.simulation.world import SimulatedSiteState
 
 
 class ServiceLister:
@@ -52,8 +53,6 @@ class ServiceLister:
 
 
 def _assumed_services(host: str, names: Collection[str]) -> HostServices:
-    from blackstart.observe.services.model import HostService, HostServices
-
     stems = {name.removesuffix(".service") for name in names} - {"all"}
     return HostServices.of(
         host, (HostService(f"{stem}.service", programs=frozenset({stem})) for stem in stems)
@@ -93,8 +92,6 @@ class TwinServiceLister(ServiceLister):
 
     def clients(self) -> Clients:
         """Return the clients that the originals' states show."""
-        from blackstart.observe.services.clients import clients_by_service
-
         states = {name: machine.state for name, machine in self._plan.survey.originals.items()}
         return clients_by_service(self.inventory, states)
 
@@ -103,11 +100,6 @@ def with_services(
     plan: TwinSitePlan, runner: CommandRunner, options: argparse.Namespace
 ) -> TwinSitePlan:
     """Add the hosts' services to a plan for twins, if a drill may need them."""
-    from blackstart.drivers.container_guests import with_container_guests
-    from blackstart.model.hypervisors.guest_access import enterable_containers
-    from blackstart.model.outages.subjects import hosts_with_login
-    from blackstart.observe.services.collect import read_hosts
-
     hosts = (*hosts_with_login(plan.inventory), *enterable_containers(plan.inventory))
     consents = (consent for host in hosts for consent in plan.real.may_break(host).values())
     is_selective = options.keyword or any("::" in path for path in options.file_or_dir)
@@ -129,8 +121,6 @@ class LiveServiceLister(ServiceLister):
 
     def read(self, wanted: Mapping[str, Collection[str]]) -> Mapping[str, HostServices | str]:
         """Read the hosts that have not been read yet."""
-        from blackstart.observe.services.collect import read_hosts
-
         known = self._services
         if unread := [host for host in wanted if host not in known]:
             try:
@@ -148,9 +138,6 @@ class LiveServiceLister(ServiceLister):
 
     def clients(self) -> Clients:
         """Read the connections of all hosts. A host that does not answer adds no clients."""
-        from blackstart.observe.hoststate.reading.dependency_survey import survey_states
-        from blackstart.observe.services.clients import clients_by_service
-
         if self._clients is None:
             self._clients = {}
             with suppress(BlackstartError), self._connect() as site:

@@ -1,14 +1,15 @@
 """``--set NAME=VALUE`` and the marker's ``duration=``: the parameters of a run's faults."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Literal
+from typing import Literal
 
 import pytest
 
 from blackstart.errors import UsageError, format_location, scenario_error
-
-if TYPE_CHECKING:
-    from blackstart.model.faults.parameters import Value
+lazy from blackstart.drills.safety.options import AUTO
+lazy from blackstart.model.faults.parameters import DURATION, Value, number
+lazy from blackstart.model.faults.settings import check_settings_apply, parse_settings
+lazy from blackstart.model.faults.table import kind_of
 
 SETTINGS: pytest.StashKey[Mapping[str, Value]] = pytest.StashKey()
 
@@ -30,8 +31,6 @@ def read_settings(options: Iterable[str]) -> Mapping[str, Value]:
     """Parse the values of ``--set``. Raises ``UsageError``."""
     if not options:
         return {}
-    from blackstart.model.faults.settings import parse_settings
-
     try:
         # pytest 8 repeats the options of a plugin that was passed to pytest.main().
         return parse_settings(dict.fromkeys(options))
@@ -41,8 +40,6 @@ def read_settings(options: Iterable[str]) -> Mapping[str, Value]:
 
 def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
     """Return the run's settings. Raises ``UsageError`` unless they fit every selected drill."""
-    from blackstart.model.faults.settings import check_settings_apply
-
     settings = session.config.stash.get(SETTINGS, {})
     markers = [marker for item in session.items if (marker := item.get_closest_marker("drill"))]
     faults = [marker.kwargs.get("fault") for marker in markers]
@@ -57,10 +54,6 @@ def checked_settings(session: pytest.Session) -> Mapping[str, Value]:
 
 def duration_of(item: pytest.Item, marker: pytest.Mark) -> float | Literal["auto"] | None:
     """Return the duration that a scenario's marker gives. Raises ``ScenarioError``."""
-    from blackstart.drills.safety.options import AUTO
-    from blackstart.model.faults.parameters import DURATION, number
-    from blackstart.model.faults.table import kind_of
-
     text, fault = marker.kwargs.get("duration"), marker.kwargs.get("fault")
     if text is None:
         return None

@@ -8,19 +8,22 @@ import shutil
 import time
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
 from blackstart.errors import UsageError
 from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.plugin.user_code import has_user_code_run
-
-if TYPE_CHECKING:
-    from blackstart.drivers.base import SiteDrivers
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
-    from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.drivers.base import SiteDrivers
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
+lazy from blackstart.practice.simulation.assumptions import assumptions
+lazy from blackstart.practice.simulation.drivers import simulated_site
+lazy from blackstart.practice.simulation.failure_modes import load_world_file
+lazy from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.runtime.permissions import private_directory
+lazy from blackstart.runtime.shipped import resolve_shipped
 
 _COMMANDS: pytest.StashKey[UnsupportedCommandPlugin] = pytest.StashKey()
 NOTHING_PROVEN = (
@@ -79,12 +82,6 @@ class SimulatedSitePlugin:
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
-        from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
-        from blackstart.practice.simulation.drivers import simulated_site
-        from blackstart.practice.simulation.failure_modes import load_world_file
-        from blackstart.practice.simulation.world import SimulatedSiteState
-        from blackstart.runtime.shipped import resolve_shipped
-
         lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
         world = SimulatedSiteState(inventory, lies)
         site = simulated_site(world)
@@ -98,8 +95,6 @@ class SimulatedSitePlugin:
 
     def reset_for_drill(self, request: pytest.FixtureRequest, directory: Path) -> Path:
         """Reset the simulated site for a drill, and return a temporary directory for its locks."""
-        from blackstart.runtime.permissions import private_directory
-
         self.world.reset_to_initial_state(time.time())
         locks = directory / "locks"
         private_directory(locks)
@@ -115,9 +110,6 @@ class SimulatedSitePlugin:
     @pytest.hookimpl(tryfirst=True)
     def pytest_terminal_summary(self, config: pytest.Config) -> None:
         """List what the simulation assumed beyond the inventory, if a drill ran."""
-        from blackstart.plugin.display import DISPLAY
-        from blackstart.practice.simulation.assumptions import assumptions
-
         display = config.stash.get(DISPLAY, None)
         if display is not None and display.has_drilled:
             for text in assumptions(self.world):

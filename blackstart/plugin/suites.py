@@ -3,14 +3,11 @@
 import os
 from argparse import Namespace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
 from blackstart.errors import UsageError, format_location, scenario_error
-
-if TYPE_CHECKING:
-    from blackstart.observe.suites.model import PytestSuite
+lazy from blackstart.observe.suites.model import PytestSuite
 
 FORWARDED = ("hosts", "ansible_inventory", "sudo_user")
 """testinfra's options with a value that are passed on to the suites of ``--testinfra``."""
@@ -39,8 +36,6 @@ def suites_of(item: pytest.Item, marker: pytest.Mark) -> tuple[PytestSuite, ...]
 
     Raises ``ScenarioError`` if the marker's ``testinfra`` is not an existing path.
     """
-    from blackstart.observe.suites.model import PytestSuite
-
     suites = []
     if (own := marker.kwargs.get("testinfra")) is not None:
         if not isinstance(own, str | Path) or not (item.path.parent / own).exists():

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Generator, Iterable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
@@ -13,9 +13,9 @@ from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.display import TerminalOutputPlugin, is_quiet, replaces_progress
 from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED, RESULT_CODE, SHOWN
 from blackstart.plugin.user_code import has_user_code_run
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.reports.drill.summary import describe_no_change
+lazy from blackstart.reports.drill.terminal import label_style, step_after_plan
 
 RESULTS = ("passed", "ready", "skipped", "refused", "unproven", "error", "failed")
 """The possible results of a test, from best to worst. ``ready`` is a plan without objections."""
@@ -130,9 +130,6 @@ class DrillSummaryPlugin:
             self._display.print(result, f"{_join_names(tests)}: {reason}")
 
     def _print_count(self) -> None:
-        from blackstart.reports.drill.summary import describe_no_change
-        from blackstart.reports.drill.terminal import label_style, step_after_plan
-
         counts = Counter(test.result for test in self._tests.values())
         planned = self._config.getoption("plan")
         if len(self._tests) == 1 and not planned and "skipped" not in counts:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
@@ -12,10 +12,18 @@ from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.pytest_private import fixture_definitions, is_requested_by_drill
 from blackstart.plugin.together import target_parameters
 from blackstart.runtime.shipped import shipped_module_name
-
-if TYPE_CHECKING:
-    from blackstart.drivers.testinfra_host import NamedTestinfraHost
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.drivers.testinfra_host import NamedTestinfraHost
+lazy from blackstart.model.faults.table import faults, kind_of
+lazy from blackstart.model.hypervisors.guest_ids import (
+    proxmox_cluster_members,
+    ssh_controlled_hypervisors,
+)
+lazy from blackstart.model.outages.subjects import hosts_with_ssh_login
+lazy from blackstart.model.site.consents import could_consent, required_values
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.redundancy import declared_guest_clusters
+lazy from blackstart.observe.services.roles import corosync_nodes, standalone_hypervisors
+lazy from blackstart.practice.simulation.targets import suitable_targets
 
 SERVICE_FIXTURE = "target_unit_or_container"
 NO_POSSIBLE_TARGET = "the inventory declares no host on which {fault} could be injected"
@@ -125,20 +133,14 @@ def _dhcp_server_names(inventory: Inventory) -> list[str]:
 
 def _cluster_members(inventory: Inventory) -> list[str]:
     """List the nodes of the Proxmox VE cluster."""
-    from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
-
     return list(proxmox_cluster_members(inventory))
 
 
 def _corosync_nodes(inventory: Inventory) -> list[str]:
-    from blackstart.observe.services.roles import corosync_nodes
-
     return corosync_nodes(inventory)
 
 
 def _standalone_hypervisors(inventory: Inventory) -> list[str]:
-    from blackstart.observe.services.roles import standalone_hypervisors
-
     return standalone_hypervisors(inventory)
 
 
@@ -154,15 +156,11 @@ def _incus_hosts(inventory: Inventory) -> list[str]:
 
 def _hosts_with_ssh(inventory: Inventory) -> list[str]:
     """Return the hosts with an ssh login: nodes, and running guests with ``ssh: true``."""
-    from blackstart.model.outages.subjects import hosts_with_ssh_login
-
     return list(hosts_with_ssh_login(inventory))
 
 
 def _redundancy_groups(inventory: Inventory) -> list[str]:
     """List the groups of servers that stand in for each other."""
-    from blackstart.model.site.redundancy import declared_guest_clusters
-
     return list(declared_guest_clusters(inventory))
 
 
@@ -172,8 +170,6 @@ def guests_checked(inventory: Inventory, fixtures: Iterable[str]) -> list[str]:
     A check that uses the Proxmox VE API gets only the guests that this API manages. If there is no
     such API, it gets all guests and reports that itself.
     """
-    from blackstart.model.hypervisors.guest_ids import ssh_controlled_hypervisors
-
     running = _running_guests(inventory)
     if inventory.proxmox is None or {"proxmox", "requires_proxmox"}.isdisjoint(fixtures):
         return running
@@ -216,8 +212,6 @@ def _has_consent(inventory: Inventory, target: str, fault: str | None, *, whole:
 
 def _missing_power_control(inventory: Inventory, fault: str, *, twins: bool) -> str | None:
     """Return the reason to skip a fault that needs power control if no node has it."""
-    from blackstart.model.faults.table import faults
-
     row = faults().get(fault)
     if row is None or row.needs is None or row.needs not in NO_POWER_CONTROL:
         return None
@@ -347,8 +341,6 @@ def suggest_consent(
     metafunc: pytest.Metafunc, site: Inventory, fault: str, hosts: list[str], *, whole: bool
 ) -> None:
     """Suggest a consent for every host of a site-wide fault, or else for one that could give it."""
-    from blackstart.model.site.consents import could_consent, required_values
-
     able = [name for name in hosts if could_consent(site, name, fault)]
     if fault == "lease-renewal":  # these servers have static addresses
         servers = (*hosting.dhcp_hosts(site), *hosting.dns_hosts(site))
@@ -379,8 +371,6 @@ def _describe_missing_target(
     metafunc: pytest.Metafunc, inventory: Inventory, fixture: str, fault: str, candidates: list[str]
 ) -> str:
     """Explain why a simulated or twin drill has no target; some faults need consent even there."""
-    from blackstart.model.site.consents import could_consent
-
     nodes = (name for name in candidates if name in inventory.nodes)
     if any(could_consent(inventory, name, fault) for name in nodes):
         suggest_consent(metafunc, inventory, fault, candidates, whole=False)
@@ -390,8 +380,6 @@ def _describe_missing_target(
 
 def describe_unusable_fault(metafunc: pytest.Metafunc, fault: str | None) -> str | None:
     """Return the reason to skip a scenario whose fault is replaced, or has no effect on twins."""
-    from blackstart.model.faults.table import kind_of
-
     if fault is not None and kind_of(fault).needs_internet and metafunc.config.getoption("twin"):
         return f"twins have no internet, so {fault} runs only on the real site"
     shipped = shipped_module_name(metafunc.definition.path) is not None
@@ -411,8 +399,6 @@ def _simulatable_targets(
     inventory: Inventory, fault: str, names: list[str], *, whole: bool, serving: str | None
 ) -> list[str]:
     """Return the targets on which the simulation can inject the fault."""
-    from blackstart.practice.simulation.targets import suitable_targets
-
     members = list(inventory.nodes) if whole else names
     able = suitable_targets(inventory, fault, members, serving)
     return (names if able == members else []) if whole else able
@@ -491,8 +477,6 @@ def parametrize_servers(metafunc: pytest.Metafunc, inventory: Callable[[], Inven
 
 def _shared_testinfra_host(config: pytest.Config, name: str) -> NamedTestinfraHost:
     """Return the ``host`` object for a user's checks; it is shared, so each host connects once."""
-    from blackstart.drivers.testinfra_host import NamedTestinfraHost
-
     known = config.stash.setdefault(ASKED, {})
     return known.setdefault(name, NamedTestinfraHost(name))
 
@@ -555,8 +539,6 @@ def split_tour(items: list[pytest.Item]) -> tuple[list[pytest.Item], list[pytest
 
 def _require_known_fault(request: pytest.FixtureRequest, fault: str) -> None:
     """Raise ``ScenarioError`` if the fault in a scenario's marker does not exist."""
-    from blackstart.model.faults.table import faults
-
     if fault not in faults():
         path, line, _ = request.node.location
         known = ", ".join(faults())

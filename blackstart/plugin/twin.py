@@ -8,17 +8,25 @@ import argparse
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 
 from blackstart.errors import UsageError
 from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.runtime.directories import VERIFIED
-
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
-    from blackstart.plugin.twin_session import TwinSessionPlugin
+lazy from blackstart.connect.access import ssh_runner, ssh_targets
+lazy from blackstart.connect.locate import location_of
+lazy from blackstart.copies.twin import stored
+lazy from blackstart.copies.twin.resources import parse_limit
+lazy from blackstart.copies.twin.site import reader_process
+lazy from blackstart.copies.twin.site.plan import TwinSiteOptions, TwinSitePlan, plan_site
+lazy from blackstart.copies.twin.site.sandbox import take_handover
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.service_source import with_services
+lazy from blackstart.plugin.twin_session import TwinSessionPlugin
+lazy from blackstart.runtime.signals import signals_as_interrupts
+lazy from blackstart.ui.console import EscapingConsole
+lazy from blackstart.ui.terminal import print_line
 
 EXCLUDED = {
     "simulated": "a drill runs either on twins or on an in-memory model",
@@ -75,13 +83,8 @@ def check_options(given: argparse.Namespace) -> None:
 
 def drill_process_session() -> TwinSessionPlugin | None:
     """Return the plugin of the drill process; ``None`` if this is not that process."""
-    from blackstart.copies.twin.site.sandbox import take_handover
-
     if (handover := take_handover()) is None:
         return None
-    from blackstart.copies.twin.site.plan import TwinSitePlan
-    from blackstart.plugin.twin_session import TwinSessionPlugin
-
     assert isinstance(handover.content, TwinSitePlan)
     return TwinSessionPlugin(handover.content, handover.descriptors)
 
@@ -94,18 +97,6 @@ def become_reader_process(
     The process must already be in the site's network. Returns only with ``--plan``, for which
     nothing boots. Raises ``BlackstartError``.
     """
-    from blackstart.connect.access import ssh_runner, ssh_targets
-    from blackstart.connect.locate import location_of
-    from blackstart.copies.twin import stored
-    from blackstart.copies.twin.resources import parse_limit
-    from blackstart.copies.twin.site import reader_process
-    from blackstart.copies.twin.site.plan import TwinSiteOptions, plan_site
-    from blackstart.plugin.service_source import with_services
-    from blackstart.plugin.twin_session import TwinSessionPlugin
-    from blackstart.runtime.signals import signals_as_interrupts
-    from blackstart.ui.console import EscapingConsole
-    from blackstart.ui.terminal import print_line
-
     limit, kept = parse_limit(given.twin_limit), stored.cache_directory(given.twin_cache)
     location, console = location_of(inventory), EscapingConsole(highlight=False)
     reader_process.die_with_parent()

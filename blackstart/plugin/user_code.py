@@ -5,16 +5,14 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from traceback import walk_stack
 from types import ModuleType
-from typing import TYPE_CHECKING
 
 import pytest
 
 from blackstart.plugin.display import DISPLAY
 from blackstart.plugin.plan_errors import PlanErrorsPlugin
 from blackstart.runtime.shipped import shipped_module_name
-
-if TYPE_CHECKING:
-    from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
+lazy from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
+lazy from blackstart.plugin.plan_allure import PlanAllurePlugin
 
 USER_CODE: pytest.StashKey[UserCodePlugin] = pytest.StashKey()
 NOTICE = (
@@ -87,8 +85,6 @@ class UserCodePlugin:
             return
         config.pluginmanager.register(PlanErrorsPlugin(), "blackstart-plan-errors")
         if config.getoption("allure_report_dir", None):
-            from blackstart.plugin.plan_allure import PlanAllurePlugin
-
             config.pluginmanager.register(PlanAllurePlugin(), "blackstart-plan-allure")
 
     @pytest.hookimpl(tryfirst=True)

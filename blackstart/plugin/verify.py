@@ -9,14 +9,15 @@ import json
 from collections.abc import Generator, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pytest
 
+from blackstart.plugin.pytest_private import hide_lazy_imports
 from blackstart.runtime.shipped import PACKAGE, shipped_module_name
+lazy from blackstart.model.hosts.boot import HostBootFacts
 
-if TYPE_CHECKING:
-    from blackstart.model.hosts.boot import HostBootFacts
+__dir__ = hide_lazy_imports(globals())
 
 NO_XDIST = {"numprocesses": 0, "dist": "no", "distload": False, "tx": [], "looponfail": False}
 """The values of pytest-xdist's options with which one process runs each test once."""

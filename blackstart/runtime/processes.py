@@ -19,6 +19,7 @@ from contextvars import Context
 from importlib import import_module
 from pathlib import Path
 from typing import IO, NoReturn
+lazy import ctypes
 
 from blackstart.pace import SLOWNESS, VARIABLE, parse_slowness
 from blackstart.runtime.directories import SiteDirectories, using_directories
@@ -91,8 +92,6 @@ def _find_interpreter_exit() -> Callable[[int], object] | None:
     ``sys.exit``, it does not unwind the stack, where a fork has its parent's ``finally`` blocks.
     """
     try:
-        import ctypes  # noqa: PLC0415 - some builds of Python lack it
-
         return ctypes.pythonapi.Py_Exit
     except ImportError, AttributeError:
         return None

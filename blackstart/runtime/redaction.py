@@ -17,8 +17,9 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote, quote_plus
+lazy from xml.etree.ElementTree import Element
 
 from blackstart.runtime.echoes import LEFT_OUT, without_echoes, without_excerpts
 from blackstart.runtime.secret_forms import (
@@ -27,9 +28,6 @@ from blackstart.runtime.secret_forms import (
     is_secret_entry,
     replace_secret_forms,
 )
-
-if TYPE_CHECKING:
-    from xml.etree.ElementTree import Element
 
 __all__ = [
     "REDACTED",

@@ -8,16 +8,14 @@ import re
 import sys
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 import click
 from rich.cells import cell_len
 from rich.text import Text
+lazy from rich.console import Console
 
 from blackstart.ui.streams import sanitize
-
-if TYPE_CHECKING:
-    from rich.console import Console
 
 MOST = 5
 """How many items of one kind are printed without ``--all``."""

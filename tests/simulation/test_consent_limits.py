@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
-from blackstart import api
+import blackstart as api
 from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.preflight import DrillPreflight
 from blackstart.drills.engine.strength import FaultBlockDuration

@@ -11,6 +11,8 @@ import click
 from blackstart.cli import verify_change
 from blackstart.copies.twin.change.model import TwinChangeCommand
 from blackstart.errors import UsageError
+lazy from blackstart.copies.twin.resources import parse_limit
+lazy from blackstart.copies.twin.stored import cache_directory
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,9 +135,6 @@ def take_twin_options(
         if stray := next((name for name, value in values.items() if value), None):
             raise UsageError(f"--{stray.replace('_', '-')} needs a twin; add --twin")
         return None
-    from blackstart.copies.twin.resources import parse_limit
-    from blackstart.copies.twin.stored import cache_directory
-
     limit = parse_limit(values["twin_limit"], upgrade=upgrade)
     kept = cache_directory(values["twin_cache"])
     return TwinOptions(

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from rich.live import Live
 from rich.text import Text
@@ -20,9 +20,7 @@ from blackstart.model.results.sudo import for_login_of
 from blackstart.runtime.redaction import redact
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.progress import REDRAW_S, can_redraw
-
-if TYPE_CHECKING:
-    from blackstart.copies.twin.trial import TwinBootTest
+lazy from blackstart.copies.twin.trial import TwinBootTest
 
 LOG_INTERVAL_S = 60.0
 """Between two lines of progress about the same stage, where there is no terminal."""

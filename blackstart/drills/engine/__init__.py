@@ -14,7 +14,6 @@ from contextlib import AbstractContextManager, ExitStack, closing, contextmanage
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from blackstart.drills.engine.block_tracking import (
     DrillFailed,
@@ -73,9 +72,8 @@ from blackstart.model.values.text import join_first
 from blackstart.observe.suites.model import PytestSuite
 from blackstart.pace import paced
 from blackstart.runtime.shipped import shipped_module_name
-
-if TYPE_CHECKING:
-    from blackstart.drivers.testinfra_host import TestinfraHost
+lazy from blackstart.drivers import testinfra_host
+lazy from blackstart.drivers.testinfra_host import TestinfraHost
 
 __all__ = ["Drill", "DrillFailed", "DrillUnproven"]
 EARLY = "call drill.{} inside the `with drill.fault(...)` block"
@@ -146,8 +144,6 @@ class Drill:
 
         Raises ``ScenarioError`` for a name that is not in the inventory.
         """
-        from blackstart.drivers import testinfra_host  # noqa: PLC0415 - few drills need testinfra
-
         machines = [*self.inventory.nodes, *self.inventory.guests]
         if name not in machines:
             raise scenario_error(

@@ -17,6 +17,11 @@ import time
 from contextlib import suppress
 from typing import Any, Literal, TypedDict
 
+lazy from pyghmi.exceptions import IpmiException
+lazy from pyghmi.ipmi.console import Console
+lazy from pyghmi.ipmi.private import session as library
+lazy from pyghmi.ipmi.private.session import Session
+
 POLL_S = 0.5
 
 
@@ -64,9 +69,6 @@ def answer_request() -> None:
 
 
 def _send(request: IpmiRequest) -> IpmiResult:
-    from pyghmi.exceptions import IpmiException  # noqa: PLC0415
-    from pyghmi.ipmi.private import session as library  # noqa: PLC0415
-
     library.initialtimeout = request["packet_s"]
     try:
         # In bytes: pyghmi does not recognise its own sessions by text.
@@ -128,9 +130,6 @@ def _send_once(library: Any, session: Any, request: IpmiRequest) -> Any:
 
 def record_console() -> None:
     """Copy the serial console to standard output. If it ends early, exit with the reason."""
-    from pyghmi.ipmi.console import Console  # noqa: PLC0415
-    from pyghmi.ipmi.private.session import Session  # noqa: PLC0415
-
     login: IpmiLogin = json.loads(sys.stdin.readline())
     errors: list[str] = []
 

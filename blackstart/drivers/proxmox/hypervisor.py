@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from blackstart.drivers.endpoint_results import Question
 from blackstart.drivers.hypervisor import DriverDependencies, HypervisorDriver, HypervisorDriverSet
+lazy from blackstart.drivers.proxmox.driver import build_doctor_tests, connect_cluster
 
 
 class ProxmoxDriver(HypervisorDriver):
@@ -20,12 +21,8 @@ class ProxmoxDriver(HypervisorDriver):
         access = wires.inventory.proxmox
         if access is None:
             return None
-        from blackstart.drivers.proxmox.driver import connect_cluster  # noqa: PLC0415
-
         return connect_cluster(wires, access)
 
     def doctor_tests(self, wires: DriverDependencies) -> Mapping[str, Question]:
         """Return the doctor's tests: one for each node's API, and one for the token."""
-        from blackstart.drivers.proxmox.driver import build_doctor_tests  # noqa: PLC0415
-
         return build_doctor_tests(wires)

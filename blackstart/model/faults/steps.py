@@ -6,12 +6,11 @@ remembers a change until its undo has run, which is all that most faults need.
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
+from typing import ClassVar, NamedTuple, Protocol
 
 from pydantic import BaseModel, ConfigDict
 
-if TYPE_CHECKING:
-    from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.inventory import Inventory
 
 PATIENCE_S = 20
 """The seconds that an undo waits for something it started; the start continues afterwards."""

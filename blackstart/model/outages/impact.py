@@ -120,11 +120,9 @@ def scope_of(act: PlannedOperation | None, inventory: Inventory) -> frozenset[st
 def _names_hosted_on(hosts: set[str], inventory: Inventory) -> Iterator[str]:
     """Yield the names of these hosts' services, projects, certificates, servers and mounts."""
     servers = inventory.dns.servers if inventory.dns else {}
-    for carried in (
-        *(inventory.services, inventory.compose, inventory.certificates),
-        *(servers, inventory.dhcp),
-    ):
+    for carried in (inventory.services, inventory.compose, servers, inventory.dhcp):
         yield from (name for name, part in carried.items() if part.host in hosts)
+    yield from (name for name, served in inventory.certificates.items() if served.guest in hosts)
     machines = inventory.guests | inventory.nodes
     addresses = {str(machine.address) for name, machine in machines.items() if name in hosts}
     for server in inventory.k3s.servers if inventory.k3s else ():

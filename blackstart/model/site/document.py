@@ -6,6 +6,7 @@ reference in one place even when an address is invalid in another.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+lazy from difflib import get_close_matches
 
 MOST_NAMED = 12
 """The maximum number of valid names that a suggestion lists."""
@@ -29,8 +30,6 @@ Rule = Callable[[Document], Iterator[InventoryProblem]]
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """Suggest the known word closest to a misspelt one, or else list the known words."""
-    from difflib import get_close_matches  # noqa: PLC0415 - a valid file does not need it
-
     words = list(known)
     near = get_close_matches(word, words, n=1)
     if near:

@@ -5,13 +5,10 @@ a Compose project), and with ``runs:`` on the host, for a service that has no su
 """
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from blackstart.model.faults.table import kind_of
-
-if TYPE_CHECKING:
-    from blackstart.model.site.consent_entry import Consent
-    from blackstart.model.site.inventory import HostService, Inventory, NameServer
+lazy from blackstart.model.site.consent_entry import Consent
+lazy from blackstart.model.site.inventory import HostService, Inventory, NameServer
 
 
 def running_hosts(inventory: Inventory) -> list[str]:

@@ -15,6 +15,7 @@ from blackstart.model.site.document import (
     text,
 )
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
+lazy from blackstart.model.snapshots.facts import SiteFacts
 
 OFFLINE_PREFIX = "offline/"
 """The start of a path that applies only while a host has no internet."""
@@ -44,12 +45,7 @@ _WILD = "*?["
 
 
 def fact_sections() -> tuple[str, ...]:
-    """Return the top-level sections of the facts that a drill compares.
-
-    The import is deferred because it doubles the time that it takes to check an inventory.
-    """
-    from blackstart.model.snapshots.facts import SiteFacts  # noqa: PLC0415 - see above
-
+    """Return the top-level sections of the facts that a drill compares."""
     # Paths use the stored keys. Every key `undeclared_*` is compared below `undeclared`.
     keys = (field.alias or name for name, field in SiteFacts.model_fields.items())
     omitted = {*_NOT_COMPARED, "census"}

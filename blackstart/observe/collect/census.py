@@ -34,6 +34,8 @@ from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.observe.collect.host.census import HostWorkloads, read_contents
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.drivers.proxmox.census import find_undeclared
+lazy from blackstart.drivers.proxmox.driver import create_client
 
 HOST_S = paced(40.0)
 GUESTS_S = paced(90.0)
@@ -158,9 +160,6 @@ def _with_proxmox_guests(
     members = proxmox_cluster_members(inventory)
     if inventory.proxmox is None or not members:
         return census
-    from blackstart.drivers.proxmox.census import find_undeclared  # noqa: PLC0415 - slow to import
-    from blackstart.drivers.proxmox.driver import create_client  # noqa: PLC0415
-
     hosts = {**dict.fromkeys(members, UndeclaredHostWorkloads()), **census.hosts}
     try:
         cluster = find_undeclared(create_client(wires, inventory.proxmox), inventory)

@@ -35,6 +35,7 @@ from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.mount import MAX_QUESTIONS_HZ, RACK_QUESTIONS_HZ, MountProbe
 from blackstart.observe.probes.tcp import TcpProbe
 from blackstart.pace import timeout_factor
+lazy from blackstart.observe.probes.http import HttpProbe, create_tls_context
 
 THIS_COMPUTER = "this computer"
 ResolvePath = Callable[[str], Path]
@@ -188,9 +189,6 @@ def _service_probes(
                 probe = BlockingProbe(probe.name, full_name, probe.kind, request, jump_timeout_s)
             yield probe
         if service.http is not None:
-            # httpx is slow to import.
-            from blackstart.observe.probes.http import HttpProbe, create_tls_context  # noqa: PLC0415
-
             url, status = service.http, service.expect_status
             tls = create_tls_context(resolve_path(service.ca) if service.ca is not None else None)
             http = HttpProbe(f"http {name}", full_name, url, status, timeout_s, tls)

@@ -17,6 +17,7 @@ from typing import Any, ClassVar
 import pytest
 from testinfra.backend import BACKENDS
 from testinfra.backend.base import BaseBackend
+lazy from testinfra.backend.ansible import AnsibleBackend
 
 from blackstart.runtime.signals import end_with_parent
 
@@ -137,8 +138,6 @@ class AnsibleRelayBackend(SshRelayBackend):
         """Return the hosts of an Ansible pattern."""
         if host in cls.parent.aliases:
             return [host]
-        from testinfra.backend.ansible import AnsibleBackend  # noqa: PLC0415 - slow, and rare
-
         return list(AnsibleBackend.get_hosts(host, **kwargs))
 
 

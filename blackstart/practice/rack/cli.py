@@ -14,6 +14,8 @@ from blackstart.practice.rack.errors import RackError, RackPrerequisiteError
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.topology import MAIN, TOPOLOGIES
 from blackstart.runtime.invocation import blackstart_command, program_command
+lazy from blackstart.practice.rack.demo import tour
+lazy from blackstart.practice.rack.twin_demo import tour as twin_tour
 
 PASS_THROUGH = {"ignore_unknown_options": True, "allow_interspersed_args": False}
 
@@ -95,8 +97,6 @@ def demo(quick: bool, defect: str | None, only: tuple[str, ...], keep: bool) -> 
     Exit code 0: all drills passed, or the drill detected the planted defect; 1: otherwise; 3: a
     drill is unproven, or the machines cannot run here and the drills were only simulated.
     """
-    from blackstart.practice.rack.demo import tour  # noqa: PLC0415 - loads the reports
-
     if defect and only:
         raise click.UsageError("--defect selects its own drill; leave out --only")
     drills = QUICK_DRILLS if quick else DRILLS
@@ -116,9 +116,7 @@ def twin() -> None:
     The first run builds the machine's disk, which needs root and Debian's packages. Exit code 0:
     the copy revealed the problem.
     """
-    from blackstart.practice.rack.twin_demo import tour  # noqa: PLC0415 - loads the ssh stack
-
-    tour.run(PhaseProgressDisplay())
+    twin_tour.run(PhaseProgressDisplay())
 
 
 @rack.command()

@@ -14,6 +14,11 @@ from blackstart.runtime.signals import (
     run_forwarding_signals,
     signals_as_interrupts,
 )
+lazy from blackstart.drivers.time import every
+lazy from blackstart.practice.rack import image, lifecycle, status
+lazy from blackstart.practice.rack.directories import cache
+lazy from blackstart.practice.rack.phases import PhaseProgressDisplay
+lazy from blackstart.practice.rack.topology import TOPOLOGIES
 
 STAY_ROOT_S = 120.0
 
@@ -38,10 +43,6 @@ class RackAccessLocation(SiteAccessLocation):
     @property
     def boot_files(self) -> tuple[Path, Path] | None:
         """The kernel and initramfs of the rack's image, which has no boot loader."""
-        from blackstart.practice.rack import image
-        from blackstart.practice.rack.directories import cache
-        from blackstart.practice.rack.topology import TOPOLOGIES
-
         name = image.content_hash(TOPOLOGIES[self._topology].packages)
         built = image.RackImage(cache() / "images" / name)
         return built.kernel, built.initramfs
@@ -53,8 +54,6 @@ class RackAccessLocation(SiteAccessLocation):
 
     def describe(self) -> Mapping[str, str]:
         """Return a note for reports on how the machines run."""
-        from blackstart.practice.rack import status
-
         if hosts_share_this_kernel():
             return {CONTAINER: "the hypervisor is a container, which boots no kernel"}
         accelerated = status.read_status().kvm
@@ -69,10 +68,6 @@ class RackAccessLocation(SiteAccessLocation):
         """Become root through sudo if necessary, and return whether the image still has to be
         built.
         """
-        from blackstart.practice.rack import image
-        from blackstart.practice.rack.directories import cache
-        from blackstart.practice.rack.topology import TOPOLOGIES
-
         host.require_root()
         return not image.is_built(cache(), TOPOLOGIES[self._topology].packages)
 
@@ -96,10 +91,6 @@ class RackAccessLocation(SiteAccessLocation):
         A rack that this call started is stopped afterwards, even after a signal, unless ``keep`` is
         set. A rack that was already running stays up.
         """
-        from blackstart.practice.rack import lifecycle
-        from blackstart.practice.rack.phases import PhaseProgressDisplay
-        from blackstart.practice.rack.topology import TOPOLOGIES
-
         host.require_root()
         was_up = self.is_up
         done = lifecycle.ALREADY
@@ -121,8 +112,6 @@ class RackAccessLocation(SiteAccessLocation):
         Raises ``Refusal`` while a rack with another topology is up, because a reset would affect
         that one.
         """
-        from blackstart.drivers.time import every
-
         host.ask_for_root()
         running = record.read()
         if running is not None and running.topology != self._topology:

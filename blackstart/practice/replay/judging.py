@@ -92,11 +92,10 @@ def _direct_dependencies(inventory: Inventory, name: str) -> list[str]:
     if name in inventory.mounts:
         found += [inventory.mounts[name].host, inventory.mounts[name].server]
     servers = inventory.dns.servers if inventory.dns else {}
-    for served in (
-        *(inventory.services, inventory.compose, inventory.certificates),
-        *(servers, inventory.dhcp),
-    ):
+    for served in (inventory.services, inventory.compose, servers, inventory.dhcp):
         found += [served[name].host] if name in served else []
+    if name in inventory.certificates:
+        found.append(inventory.certificates[name].guest)
     if name == CLUSTER and inventory.k3s is not None:
         found += inventory.k3s.servers
     return [item for item in found if item is not None]

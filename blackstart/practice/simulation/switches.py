@@ -1,15 +1,12 @@
 """Power switches in a simulated world. No command, fence agent or terminal is used."""
 
 import math
-from typing import TYPE_CHECKING
 
 from blackstart.drivers.base import BackOn, PowerState
 from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.snapshots.readiness import PowerOnSetting
-
-if TYPE_CHECKING:
-    from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.practice.simulation.world import SimulatedSiteState
 
 
 class SimulatedOutletDriver(PowerOutletDriver):

@@ -9,6 +9,8 @@ from blackstart.reports.drill import memory_curve
 from blackstart.reports.drill.directory import NO_PICTURES, RecordedDrill, read_directory
 from blackstart.reports.drill.summary import DrillSummary, summary_of, write_summary
 from blackstart.runtime.permissions import make_tree_private, write_private
+lazy from blackstart.reports.drill import recovery_chart as recovery
+lazy from blackstart.reports.drill import timeline
 
 
 def write_files(directory: Path, *, pictures: bool = True) -> DrillSummary:
@@ -30,8 +32,7 @@ def write_files(directory: Path, *, pictures: bool = True) -> DrillSummary:
 def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
     """Draw the charts, or write a file that says why they cannot be drawn."""
     try:
-        from blackstart.reports.drill import recovery_chart as recovery  # noqa: PLC0415 - an extra
-        from blackstart.reports.drill import timeline  # noqa: PLC0415 - an extra
+        draw_timeline, draw_recovery = timeline.draw, recovery.draw  # imports matplotlib
     except ModuleNotFoundError as error:
         remedy = missing_dependency_error(error)
         if remedy is None:
@@ -43,9 +44,9 @@ def _draw_charts(recorded: RecordedDrill, summary: DrillSummary) -> None:
         reason = f"matplotlib cannot be loaded on this computer: {' '.join(str(error).split())}"
         write_private(recorded.directory / NO_PICTURES, f"{reason}\n")
         return
-    timeline.draw(recorded, summary)
+    draw_timeline(recorded, summary)
     if not summary.twin:  # this chart compares recovery times with budgets
-        recovery.draw(recorded.directory, summary)
+        draw_recovery(recorded.directory, summary)
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from blackstart.runtime.signals import run_forwarding_signals
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import publish
+lazy from blackstart.reports.drill.allure import render_without_allure
 
 
 def _relative_path(path: Path) -> Path:
@@ -98,8 +99,6 @@ class DrillRun:
         return all(summary and summary.verdict is Verdict.PASS for summary in summaries)
 
     def _write_report_without_allure(self) -> None:
-        from blackstart.reports.drill.allure import render_without_allure
-
         results = shlex.quote(str(self.reports / ALLURE_RESULTS))
         command = f"{program_command()} report --results {results}"
         try:

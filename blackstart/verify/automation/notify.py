@@ -37,6 +37,7 @@ from blackstart.verify.automation.message import (
     with_absolute_paths,
 )
 from blackstart.verify.automation.schedule import read_schedule, unit_name
+lazy from blackstart.drivers.notify import ping_monitors, send, service_name
 
 DRILLS = directories.DRILLS
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
@@ -198,8 +199,6 @@ def _describe_slow_recoveries(
 
 def find_destination_errors(inventory: Inventory) -> Iterator[str]:
     """Yield an error for each destination that could never be notified. Nothing is sent."""
-    from blackstart.drivers.notify import service_name
-
     destinations = inventory.notify or Notify()
     for reference in filter(None, (*destinations.to, destinations.alive)):
         try:
@@ -231,7 +230,6 @@ def send_message(
 
     Errors are printed, never raised.
     """
-    from blackstart.drivers.notify import send, service_name
 
     def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
         good = notification.verdict is Verdict.PASS
@@ -243,8 +241,6 @@ def send_message(
 
 def send_heartbeat(reference: str | None) -> tuple[NotificationResult, ...]:
     """Request the URL of the heartbeat monitor, if there is one. Errors are printed."""
-    from blackstart.drivers.notify import ping_monitors
-
     references = [reference] if reference else []
     return tuple(_deliver_to_references(references, ping_monitors, lambda _: MONITOR).values())
 

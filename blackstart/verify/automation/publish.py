@@ -45,6 +45,9 @@ from blackstart.verify.automation.metrics import (
 from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
 from blackstart.verify.verification.status import SiteStatus, read_site_status
 from blackstart.verify.verification.stored_states import read_running_services
+lazy from blackstart.drivers.mqtt import publish
+lazy from blackstart.predict.power.page import forecast_path, predicted_failure
+lazy from blackstart.reports.history.page import page
 
 READABLE = 0o644
 """The mode of the metrics file, which the collector reads as another user."""
@@ -83,8 +86,6 @@ def render_page(
     inventories: Iterable[Inventory], drills: Path, inventory_files: Mapping[str, str] | None = None
 ) -> str:
     """Return the status page as HTML; the arguments are those of ``write_page``."""
-    from blackstart.reports.history.page import page
-
     now, files = datetime.now(UTC), inventory_files or {}
     sites = []
     for it in inventories:
@@ -112,8 +113,6 @@ def read_status(
         verified = as_of_today(verified, status.findings, inventory, status.now)
     power = ""
     if inventory.supplies:
-        from blackstart.predict.power.page import forecast_path, predicted_failure
-
         power = predicted_failure(forecast_path(drills, inventory.site))
     now = datetime.now(UTC)
     watch, watch_error = _read_watch_state(inventory.site)
@@ -200,8 +199,6 @@ def status_page_file(inventory: Inventory) -> Path:
 
 
 def _publish_to_mqtt(inventory: Inventory, drills: Path, reference: str) -> None:
-    from blackstart.drivers.mqtt import publish
-
     url = resolve(reference, None).get_secret_value()
     publish(url, render_mqtt_messages(inventory, drills))
 

@@ -10,6 +10,7 @@ from pydantic import AwareDatetime, ValidationError
 from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.schedule import DrillSchedule
+lazy from blackstart.verify.automation.notify import drills_directory
 
 OUTCOMES = {"0": "pass", "1": "FAIL", "3": "unproven"}
 """The outcome that each exit code of a drill stands for."""
@@ -65,7 +66,5 @@ def _read_last_run(schedule: DrillSchedule) -> _LastScheduledRun | None:
 
 
 def _result_file(schedule: DrillSchedule) -> Path:
-    from blackstart.verify.automation.notify import drills_directory
-
     reports = Path(schedule.directory, drills_directory(schedule.words)).parent
     return reports / "schedules" / f"{schedule.name}.json"

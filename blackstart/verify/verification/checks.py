@@ -38,6 +38,8 @@ from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
 from blackstart.verify.verification.observe import observation_timeout_s
 from blackstart.verify.verification.preconditions import NOT_EVALUATED, PROBLEMS, Problems
+lazy from blackstart.predict.upgrades.collect import LONGEST_S as DUE_S
+lazy from blackstart.predict.upgrades.collect_states import host_timeout_s, unreadable_host_reading
 
 CHECKS = (Path("checks"), PACKAGE / "checks")
 """The directory of the user's checks, and that of the shipped checks, which run with them."""
@@ -171,12 +173,6 @@ def run_checks(  # noqa: PLR0913 - a keyword each
             *([] if sends_requests else ["--no-requests"]),
         ]
         timeout_s = BOUND_S
-        if when:
-            from blackstart.predict.upgrades.collect import LONGEST_S as DUE_S
-            from blackstart.predict.upgrades.collect_states import (
-                host_timeout_s,
-                unreadable_host_reading,
-            )
         if when and engine is None:
             words += ["-p", "blackstart.plugin.states", f"--states={states}"]
             words.append(f"--site-directory={site_path('')}")

@@ -13,7 +13,7 @@ from typing import get_args
 
 from pydantic import BaseModel
 
-from blackstart import api
+import blackstart as api
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.invariants.base import DrillEvidence

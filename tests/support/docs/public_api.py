@@ -15,7 +15,7 @@ MODULES = ["blackstart", "blackstart.checking", "blackstart.facts", *HELPERS]
 @cache
 def exported_names(path: str) -> list[str]:
     """Return the public names of a public module."""
-    module = import_module("blackstart.api" if path == "blackstart" else path)
+    module = import_module(path)
     if "__all__" in vars(module):
         return list(module.__all__)
     names = ["BootFactsByHost"]

@@ -123,7 +123,7 @@ def modules_imported_by(code):
         (RUN.format(["--help"]), HEAVY),
         (RUN.format(["inventory", "check", str(RACK)]), (HEAVY | IDLE) - {"pydantic"}),
         ("import blackstart.cli.verify", {"paramiko", "requests", "dns", "cryptography"}),
-        (CONNECT, {"httpx", "icmplib", "blackstart.api"}),
+        (CONNECT, {"httpx", "icmplib", "blackstart.drills.engine"}),
     ],
     ids=["plugin", "help", "inventory-check", "verify", "checks"],
 )

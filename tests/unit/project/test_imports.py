@@ -52,7 +52,7 @@ PURE = {"model", "drills.preconditions", "predict.graph", "drills.invariants", "
 RACK = "practice.rack"
 ONLY_BY = {RACK: {"locate"}, "practice.simulation": set(), "copies.twin": {RACK}}
 """Packages that only these may import, besides the entry points."""
-ABOVE_ALL = {"api", "facts", "helpers", "plugin", "cli", "__init__", "__main__"}
+ABOVE_ALL = {"facts", "helpers", "plugin", "cli", "__init__", "__main__"}
 """These import any part but the rack, which is an application of the product."""
 NAMES_THE_RACK = {"cli/main.py", "practice/replay/rack_control.py"}
 """By a text: the command ``rack``, and processes of their own for replays on the rack."""

@@ -2,14 +2,15 @@
 
 from types import FunctionType
 
-from blackstart import RestoreBatch, __version__, api
+import blackstart
+from blackstart import RestoreBatch, __version__
 from blackstart.drills.engine.source import MAKERS
 from tests.support.paths import ROOT
 
 
 def test_scenario_lint_knows_every_public_factory():
     """A fault or invariant outside ``MAKERS`` would silently lose its checks."""
-    public = (getattr(api, name) for name in api.__all__)
+    public = (getattr(blackstart, name) for name in blackstart.__all__)
     modules = [value.__module__ for value in public if isinstance(value, FunctionType)]
     factories = [module for module in modules if ".model." not in module]
     assert len(factories) > 30

@@ -52,7 +52,7 @@ def test_state():
 def test_rewriting():
     import pytest, importlib.util
     pytest.register_assert_rewrite("blackstart")
-    names = "blackstart.api", "blackstart.scenarios.test_nas_outage"
+    names = "blackstart.facts", "blackstart.scenarios.test_nas_outage"
     loaders = [type(importlib.util.find_spec(name).loader).__name__ for name in names]
     assert loaders == ["SourceFileLoader", "AssertionRewritingHook"]
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
 from blackstart.runtime.invocation import module_command
+lazy from blackstart.drills.safety.open_drills import own_drills_awaiting_second_half
 
 SECOND_HALF = "blackstart.cli.second_half"
 """The module that finishes a drill after the boot, or closes it."""
@@ -19,8 +20,6 @@ def close_abandoned_reboots() -> None:
     """Close each such drill as unproven, and say why on standard error."""
     with suppress(UsageError, OSError):  # a command that needs the directory reports this
         if any(machine_directory().glob("*.open")):
-            from blackstart.drills.safety.open_drills import own_drills_awaiting_second_half  # noqa: PLC0415
-
             for directory in own_drills_awaiting_second_half(machine_directory()):
                 command = module_command(SECOND_HALF, "--close", str(directory))
                 subprocess.run(command, stdout=_STANDARD_ERROR, check=False)

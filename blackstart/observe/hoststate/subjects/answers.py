@@ -11,6 +11,8 @@ from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from typing import Any
 
+lazy from cryptography import x509
+
 from blackstart.linux.dns_zones import is_stock_name
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
@@ -57,8 +59,6 @@ def parse_answer(reply: Mapping[str, Any]) -> ServiceProbeReply:
 
 
 def _read_certificate(der: bytes) -> ServerCertificate | None:
-    from cryptography import x509  # noqa: PLC0415 - slow to import, and often not needed
-
     try:
         certificate = x509.load_der_x509_certificate(der)
         alternative = [

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from blackstart.api import guests_boot
+from blackstart import guests_boot
 from blackstart.drills.engine import Drill
 from blackstart.drills.faults.guest_reboot import reboot_guest
 from blackstart.drills.faults.reboot import reboot
