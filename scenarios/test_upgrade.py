@@ -2,26 +2,21 @@
 
 import pytest
 
-from blackstart import (
-    Drill,
-    RestoreBatch,
-    RestoredGuestUpgrader,
-    default_invariants,
-    restored_guests_healthy,
-    restored_guests_isolated,
-    restored_guests_survive_upgrade,
-)
+import blackstart  # only a rehearsal should import the names for restores
+from blackstart import Drill, default_invariants
+
+type Batch = blackstart.RestoreBatch
 
 
 @pytest.mark.drill(fault="rehearsal", budget="15m", optional=True)
-def test_upgrade(drill: Drill, restore_batch: RestoreBatch) -> None:
+def test_upgrade(drill: Drill, restore_batch: Batch) -> None:
     """Upgraded and rebooted copies of guests are healthy; the running site is unaffected."""
-    copies = RestoredGuestUpgrader(drill, restore_batch)
+    copies = blackstart.RestoredGuestUpgrader(drill, restore_batch)
     with copies, drill.fault(copies.rehearsal):
         drill.recovers(
-            restored_guests_survive_upgrade(restore_batch, copies.trials),
-            restored_guests_healthy(restore_batch, copies.before.facts),
-            restored_guests_isolated(restore_batch, copies.before.network),
+            blackstart.restored_guests_survive_upgrade(restore_batch, copies.trials),
+            blackstart.restored_guests_healthy(restore_batch, copies.before.facts),
+            blackstart.restored_guests_isolated(restore_batch, copies.before.network),
             *default_invariants(drill.inventory),
         )
         drill.hold_until(copies.settled, copies.timeout_s)

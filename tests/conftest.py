@@ -16,6 +16,7 @@ from execnet import XSpec
 
 from blackstart.runtime import redaction
 from blackstart.runtime.invocation import repeating_options
+from blackstart.runtime.lazy_imports import resolve_lazy_imports
 from tests import preloaded, programs, reach, speed_patches, suites
 from tests.skips import PERMITTED, Skips
 
@@ -144,7 +145,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """Enable garbage collection, except for the objects that test collection created."""
+    """Resolve lazy imports, and enable garbage collection for all objects that are created later.
+
+    A lazy import that a test resolves during a monkeypatch would keep the patched value.
+    """
+    resolve_lazy_imports("blackstart")
     gc.freeze()
     gc.set_threshold(100_000, 10, 10)  # reference counting frees most objects before that
     gc.enable()

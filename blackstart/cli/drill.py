@@ -14,13 +14,10 @@ import click
 
 from blackstart.cli.options import INVENTORY, prompt_before_pytest
 from blackstart.cli.site import announce_site, is_given
-from blackstart.connect.locate import MAIN_RACK, location_of
 from blackstart.drills.safety.journal import FILE_NAME, first_entries
-from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import Refusal, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.faults.table import kind_of
-from blackstart.model.site.consent_hint import first_reboot_hint
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.publishing import DEFAULT_DRILLS, PARENT_REPORTS
@@ -42,8 +39,11 @@ from blackstart.runtime.shipped import (
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation.drill_run import DrillRun
-from blackstart.verify.automation.message import Notification
 from blackstart.verify.automation.notify import drills_directory, notifying_about_drills
+lazy from blackstart.connect.locate import MAIN_RACK, location_of
+lazy from blackstart.drivers.operating_system import require_linux
+lazy from blackstart.model.site.consent_hint import first_reboot_hint
+lazy from blackstart.verify.automation.message import Notification
 
 TWIN_JOB = "scenarios/test_cold_start.py"
 """What ``--twin`` runs by default: the drill that few owners dare to run for real."""
@@ -395,6 +395,8 @@ def simulate(
     words = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
     if world is not None:
         words.append(f"--world={world}")
+    if chosen and Path(chosen[0]) == PACKAGE / MAIN_JOB:
+        words.append("--assert=plain")  # that file has no assert statement
     with _publishing(inventory, SiteKind.SIMULATED, pytest_args) as (run, options):
         code = HERE.run(pytest_command(*chosen, *words, "-pno:cacheprovider", *options))
     if code != UsageError.exit_code:

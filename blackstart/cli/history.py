@@ -12,12 +12,12 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.reports.history.record import history as read_history
 from blackstart.reports.history.table import MOST, history_as_json, print_history, show_status
-from blackstart.reports.survival.collect import survival_of_site
 from blackstart.runtime.shipped import resolve_shipped
 from blackstart.ui.output import console, write_atomically
 from blackstart.ui.terminal import print_line
 from blackstart.verify.automation import publish as monitoring
 lazy from blackstart.reports.history.picture import draw
+lazy from blackstart.reports.survival.collect import survival_of_site
 
 WIDE = 200
 """Columns of text when the output is a file or a pipe: wide enough not to wrap."""

@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import Any, NoReturn
 
 import click
-from click.shell_completion import CompletionItem
+lazy from click.shell_completion import CompletionItem
 
 from blackstart.errors import BlackstartError, Unproven, UsageError, missing_dependency_error
 from blackstart.runtime.processes import allow_forks

@@ -12,7 +12,6 @@ import click
 from click.core import ParameterSource
 
 from blackstart.errors import UsageError
-from blackstart.loader.site_directory import find_site_directories
 from blackstart.runtime.directories import (
     RACK_INVENTORY,
     SITE_SETTING,
@@ -24,11 +23,12 @@ from blackstart.runtime.directories import (
     using_directories,
 )
 from blackstart.runtime.invocation import program_command, repeating_options
-from blackstart.runtime.location import is_restarted
 from blackstart.runtime.shipped import resolve_shipped
 lazy from blackstart.connect.locate import location_of
 lazy from blackstart.loader.inventory import load
+lazy from blackstart.loader.site_directory import find_site_directories
 lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.runtime.location import is_restarted
 lazy from blackstart.ui.console import EscapingConsole
 lazy from blackstart.ui.terminal import echo, print_line
 lazy from blackstart.verify.verification.host_results import import_host_results

@@ -16,7 +16,6 @@ from blackstart.drivers.reachability import UnreachableEndpoints
 from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
 from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.runtime.failures import describe_failure
 lazy from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
 lazy from blackstart.model.faults.deadman import DeadManTimer
 lazy from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
@@ -46,6 +45,7 @@ lazy from blackstart.model.snapshots.precondition_facts import (
 )
 lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 lazy from blackstart.model.values.observed import Observed
+lazy from blackstart.runtime.failures import describe_failure
 
 # --- Backups
 
@@ -528,6 +528,14 @@ class ProbeRunnerProtocol(Protocol):
         """Stop probing and return all samples."""
 
 
+# A dataclass evaluates the annotations of its fields. These aliases keep their imports lazy.
+type LeaseTester = Callable[[], Mapping[str, Observed[DhcpLeaseTestResult]]]
+type BootFactsSource = Callable[[], Mapping[str, HostBootFacts]]
+type HypervisorFactsSource = Callable[[], HypervisorAndBmcFacts]
+type RefusalListenerSource = Callable[[str], DhcpRefusalListener]
+type Census = UndeclaredSiteWorkloads
+
+
 @dataclass(frozen=True, slots=True)
 class SiteDrivers:
     """A site's drivers, behind protocols. Only ``blackstart.connect.wiring`` constructs them."""
@@ -547,17 +555,17 @@ class SiteDrivers:
     """Creates a session that only pings, once a second. It takes the address of each subject."""
     start_reboot_command: Callable[[str], RunningProgram]
     """Starts a node's ``reboot_command``. Raises ``DriverError``."""
-    leases: Callable[[], Mapping[str, Observed[DhcpLeaseTestResult]]]
+    leases: LeaseTester
     """Tests a lease at each DHCP server that allows it. For drills only (docs/how-to/dhcp.md)."""
     deadmen: DeadManTimerControl
     circumstances: GuardFactsSource
     every: Callable[[float, Callable[[], None]], AbstractContextManager[None]]
     """Calls a function at an interval of seconds, in the background, while a block runs."""
-    host_boots: Callable[[], Mapping[str, HostBootFacts]] = dict
+    host_boots: BootFactsSource = dict
     """Reads each host's facts about its next boot. For checks, not for drills."""
     images: ImageImportControl | None = None
     """Control of MAAS image imports, if the inventory declares a MAAS."""
-    readiness: Callable[[], HypervisorAndBmcFacts] | None = None
+    readiness: HypervisorFactsSource | None = None
     """Reads the facts that only checks need. Never hangs or raises ``DriverError``."""
     archives: BackupConfigReader | None = None
     """Reads guest configurations from backups, if the hypervisor supports that."""
@@ -585,7 +593,7 @@ class SiteDrivers:
     """Whether the drivers lead to copies of the machines in QEMU (``drill --twin``)."""
     ups: EmulatedUpsControl | None = None
     """The emulated UPS, on the rack only: a user's real UPS never receives commands."""
-    host_power: Callable[[], Mapping[str, HostBootFacts]] | None = None
+    host_power: BootFactsSource | None = None
     """Reads only what nodes do when mains power fails; a much faster ``host_boots``."""
     poll_s: float = 1.0
     """Seconds between polls of the probes near the end of a wait for steady state."""
@@ -599,7 +607,7 @@ class SiteDrivers:
     """Starts the longest part of ``facts`` ahead of time; ``None`` if simulated."""
     offer_tester: DhcpOfferTesterProtocol | None = None
     """Tests the settings that DHCP servers offer; ``None`` if simulated."""
-    dhcp_refusals: Callable[[str], DhcpRefusalListener] | None = None
+    dhcp_refusals: RefusalListenerSource | None = None
     """Starts listening for refused leases on an interface; ``None`` if simulated."""
     rejected_configs: Callable[[str, Sequence[str]], Mapping[str, str]] | None = None
     """Tests the configurations of some units on a host, and returns the error of each that fails.
@@ -618,7 +626,7 @@ class SiteDrivers:
     """Returns the problem and its remedy for each host on which sudo has lacked a password."""
     connect_for_checks: Callable[[], AbstractContextManager[SiteDrivers]] | None = None
     """Connects again, as ``verify`` does: with the undeclared guests. ``None`` if simulated."""
-    census: UndeclaredSiteWorkloads | None = None
+    census: Census | None = None
     """What the hosts run that the inventory omits; ``None`` if that was not looked up."""
     locate_guests: Callable[[], Mapping[str, str]] | None = None
     """Returns each declared guest's present node, if guests can move. Raises ``DriverError``."""

@@ -3,14 +3,14 @@
 import time
 from collections.abc import Mapping
 
-import dns.exception
-import dns.flags
-import dns.message
-import dns.name
-import dns.query
-import dns.rcode
-import dns.rdatatype
-import dns.reversename
+lazy import dns.exception
+lazy import dns.flags
+lazy import dns.message
+lazy import dns.name
+lazy import dns.query
+lazy import dns.rcode
+lazy import dns.rdatatype
+lazy import dns.reversename
 
 from blackstart.drivers.base import AddressKind, Tunnel
 from blackstart.errors import DriverError

@@ -17,12 +17,12 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any, Literal
 
-from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected, TimedOut
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced_seconds, timeout_factor
 from blackstart.runtime.redaction import mask_and_shorten, mask_output
+lazy from blackstart.drivers.base import CommandRunner
 
 KILL_AFTER_S = 1
 LOGIN_S = paced_seconds(15)

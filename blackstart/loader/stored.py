@@ -4,12 +4,12 @@ import json
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.model.repairs.stored import (
+from blackstart.model.values.observed import Record
+lazy from blackstart.model.repairs.stored import (
     may_have_retired_fixes,
     migrate_fixes,
     without_retired_fixes,
 )
-from blackstart.model.values.observed import Record
 
 
 class UnusableFile(UsageError):

@@ -13,7 +13,6 @@ import pytest
 from blackstart.errors import BlackstartError, Found, Unproven
 from blackstart.model.outages.impact import scope_of
 from blackstart.model.outages.operation import REBOOT, PlannedOperation
-from blackstart.model.results.applicability import nas_without_login_reason, not_applicable_reasons
 from blackstart.model.results.finding import (
     FINDINGS,
     Finding,
@@ -36,6 +35,10 @@ from blackstart.plugin.together import AROUND_CALL
 from blackstart.runtime.redaction import REDACTED, mask, mask_record
 from blackstart.runtime.shipped import shipped_module_name
 lazy from blackstart.checking.accepted_failures import deferring_accepted
+lazy from blackstart.model.results.applicability import (
+    nas_without_login_reason,
+    not_applicable_reasons,
+)
 
 WHERE = " +  where "
 NOTES = re.compile(r"\n\s*\n\s*Notes:")

@@ -50,7 +50,6 @@ from blackstart.plugin.fact_fixtures import (
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.local_host import LocalHostWarningPlugin
 from blackstart.plugin.masking import MaskingPlugin
-from blackstart.plugin.missing_site import stop_without_site
 from blackstart.plugin.outcome import EXIT_CODES, ExitCodePlugin
 from blackstart.plugin.publishing import PUBLISHING
 from blackstart.plugin.pytest_private import (
@@ -84,7 +83,6 @@ from blackstart.plugin.targets import (
 )
 from blackstart.plugin.together import YOUNG, FastExitPlugin, parameter_names, target_parameters
 from blackstart.plugin.user_code import USER_CODE, UserCodePlugin, for_user_code
-from blackstart.plugin.verify import NO_XDIST
 from blackstart.runtime import invocation
 from blackstart.runtime.invocation import blackstart_command, repeating_options
 from blackstart.runtime.shipped import resolve_shipped, shipped_module_name
@@ -107,12 +105,14 @@ lazy from blackstart.plugin.drill_forecast import DrillForecaster
 lazy from blackstart.plugin.gate import with_gate
 lazy from blackstart.plugin.known_state import with_known_state
 lazy from blackstart.plugin.last_reads import last_reads_of
+lazy from blackstart.plugin.missing_site import stop_without_site
 lazy from blackstart.plugin.outlook import RunPrecheckPlugin
 lazy from blackstart.plugin.own_reboot import move_own_reboot_last
 lazy from blackstart.plugin.service_source import ServiceLister
 lazy from blackstart.plugin.tally import DrillSummaryPlugin
 lazy from blackstart.plugin.targets import describe_planned_drill
 lazy from blackstart.plugin.twin_session import TwinSessionPlugin
+lazy from blackstart.plugin.verify import NO_XDIST
 lazy from blackstart.runtime.location import HERE
 lazy from blackstart.runtime.permissions import private_umask
 
@@ -294,7 +294,7 @@ def load_site(early_config: pytest.Config) -> None:
             unread.enter_context(repeating_options(inventory=given.inventory, drills=drills))
             early_config.add_cleanup(unread.close)
             if given.simulated:
-                early_config.stash[SIMULATED] = SimulatedSitePlugin.from_options(given, inventory)
+                early_config.stash[SIMULATED] = SimulatedSitePlugin(given, inventory)
             words = [str(word) for word in early_config.invocation_params.args]
             if given.twin and twins is None:
                 location_of(inventory).enter(invocation.pytest_command(*words))

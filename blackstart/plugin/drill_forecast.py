@@ -17,7 +17,6 @@ from blackstart.drivers.time import SystemClock
 from blackstart.errors import Unproven
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
 from blackstart.pace import paced
 from blackstart.predict.forecast.collect import Boots, calculate_expectation, read_boots
 from blackstart.predict.forecast.expectation import ExplainedForecast
@@ -26,6 +25,7 @@ from blackstart.predict.graph.builder import BootGraphInputs, boot_inputs
 from blackstart.reports.drill.previous_times import past_drills
 from blackstart.reports.drill.scoring import score_so_far
 from blackstart.runtime.permissions import write_private
+lazy from blackstart.observe.collect.snapshots import HOSTS, READINESS, require_snapshots
 
 PAST_BOOTS = "past-boots.json"
 """The file in a drill's directory that stores the past boots used for its forecast."""

@@ -42,6 +42,14 @@ lazy from blackstart.predict.upgrades.pending import PendingUpgrade
 lazy from blackstart.reports.drill.previous_times import boot_recovery_history, measured_stops
 lazy from blackstart.verify.verification.observe import read_states
 
+# pytest evaluates the annotations of every fixture. These aliases keep their imports lazy.
+type _BootFacts = Mapping[str, HostBootFacts]
+type _HostStates = Mapping[str, HostState]
+type _HypervisorFacts = HypervisorAndBmcFacts
+type _ProxmoxFacts = ProxmoxFacts
+type _PendingUpgrades = Mapping[str, PendingUpgrade]
+type _PowerForecast = PowerForecast
+
 HOST_STATES = pytest.StashKey["dict[str, HostState]"]()
 """The states that ``verify`` has read before the checks."""
 _Views = tuple[Mapping[str, "MachineClusterReport"], Sequence["Cluster"]]
@@ -68,16 +76,16 @@ def facts(raw_facts: Mapping[str, Any]) -> SiteFacts:
 
 
 @pytest.fixture(scope="session")
-def host_boot_facts(raw_facts: Mapping[str, Any]) -> Mapping[str, HostBootFacts]:
+def host_boot_facts(raw_facts: Mapping[str, Any]) -> _BootFacts:
     """Return each host's boot configuration and state, by host name."""
-    found: Mapping[str, HostBootFacts] | DriverError = raw_facts[HOSTS]
+    found: _BootFacts | DriverError = raw_facts[HOSTS]
     if isinstance(found, DriverError):
         raise Unproven(f"no host could be read: {found}")
     return found
 
 
 @pytest.fixture(scope="session")
-def host_states(request: pytest.FixtureRequest) -> Mapping[str, HostState]:
+def host_states(request: pytest.FixtureRequest) -> _HostStates:
     """Return what each host runs, answers and stores. Hosts that were not read are left out."""
     config, engine = request.config, request.config.getoption("engine")
     if engine is None and HOST_STATES not in config.stash:
@@ -130,8 +138,8 @@ def _survey(request: pytest.FixtureRequest, inventory: Inventory) -> _Views:
 def pending_upgrades(
     request: pytest.FixtureRequest,
     inventory: Inventory,
-    host_boot_facts: Mapping[str, HostBootFacts],
-) -> Mapping[str, PendingUpgrade]:
+    host_boot_facts: _BootFacts,
+) -> _PendingUpgrades:
     """Return each host's pending upgrades. A check that uses this runs only before an upgrade."""
     engine, file = map(request.config.getoption, ("engine", "due_lines"))
     if engine is None:
@@ -146,7 +154,7 @@ def pending_upgrades(
 
 
 @pytest.fixture(scope="session")
-def hypervisor_and_bmc_facts(raw_facts: Mapping[str, Any]) -> HypervisorAndBmcFacts:
+def hypervisor_and_bmc_facts(raw_facts: Mapping[str, Any]) -> _HypervisorFacts:
     """Return the data from hypervisors' APIs, BMCs and configuration backups."""
     found = raw_facts.get(READINESS, HypervisorAndBmcFacts())
     if isinstance(found, DriverError):
@@ -162,7 +170,7 @@ def requires_proxmox(inventory: Inventory) -> None:
 
 
 @pytest.fixture
-def proxmox(hypervisor_and_bmc_facts: HypervisorAndBmcFacts, inventory: Inventory) -> ProxmoxFacts:
+def proxmox(hypervisor_and_bmc_facts: _HypervisorFacts, inventory: Inventory) -> _ProxmoxFacts:
     """Return the data from the Proxmox VE API; skip the check if the inventory declares none."""
     if inventory.proxmox is None:
         pytest.skip(NO_PROXMOX)
@@ -178,8 +186,8 @@ def proxmox(hypervisor_and_bmc_facts: HypervisorAndBmcFacts, inventory: Inventor
 def boot_graph(
     inventory: Inventory,
     facts: SiteFacts,
-    host_boot_facts: Mapping[str, HostBootFacts],
-    hypervisor_and_bmc_facts: HypervisorAndBmcFacts,
+    host_boot_facts: _BootFacts,
+    hypervisor_and_bmc_facts: _HypervisorFacts,
 ) -> BootGraph:
     """Return the graph of the site's boot dependencies after a cold start."""
     return built(boot_inputs(inventory, facts, host_boot_facts, hypervisor_and_bmc_facts.proxmox))
@@ -198,7 +206,7 @@ def boot_prediction(site: SiteDrivers, pytestconfig: pytest.Config) -> BootPredi
 
 
 @pytest.fixture(scope="session")
-def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> PowerForecast:
+def power_forecast(request: pytest.FixtureRequest, inventory: Inventory) -> _PowerForecast:
     """Predict the effect of a power failure; skip the check if the inventory declares no UPS."""
     config = request.config
     drills = config.invocation_params.dir / str(config.getoption("drills"))

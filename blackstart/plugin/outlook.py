@@ -21,8 +21,7 @@ from blackstart.drills.faults.base import PLAN, RESTORED_GUESTS, FaultPlan, Faul
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.practised import journals_of_scenario
 from blackstart.drills.safety.guards.rest import hosts_shut_down
-from blackstart.drills.safety.journal import read
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, read
 from blackstart.drills.safety.options import DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import SystemClock

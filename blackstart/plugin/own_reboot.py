@@ -10,7 +10,6 @@ import pytest
 from blackstart.drills.safety.options import RunSettings
 from blackstart.errors import BlackstartError, Unproven
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.collect.local_machine import local_addresses
 from blackstart.plugin.outcome import EXIT_CODES
 from blackstart.plugin.publishing import PUBLISHING
 from blackstart.plugin.scenarios import DRILL
@@ -18,6 +17,7 @@ from blackstart.plugin.targets import target_of
 from blackstart.reports.drill.allure_logger import discard_further_results
 from blackstart.runtime.invocation import inventory_file
 from blackstart.runtime.shipped import is_source_copy, shipped_module_name
+lazy from blackstart.observe.collect.local_machine import local_addresses
 lazy from blackstart.verify.automation.own_reboot import announce_reboot
 
 SCENARIO = "test_node_reboot"

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.loader.site_directory import find_project_results
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.display import LOG, is_brief, will_run
 from blackstart.runtime.directories import (
@@ -21,6 +20,7 @@ from blackstart.runtime.directories import (
     using_directories,
 )
 from blackstart.runtime.shipped import resolve_shipped
+lazy from blackstart.loader.site_directory import find_project_results
 lazy from blackstart.model.site.inventory import Inventory
 lazy from blackstart.plugin.allure_results import write_allure_results
 lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory

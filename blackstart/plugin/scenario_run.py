@@ -25,7 +25,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.drill_options import site_kind_of
-from blackstart.plugin.not_run import record_not_run
 from blackstart.plugin.outcome import EXIT_CODE, RESULT_CODE, SHOWN
 from blackstart.plugin.scenarios import DRILL
 from blackstart.reports.drill.allure_live import FixtureStepsPlugin, separate_allure_trend
@@ -33,9 +32,10 @@ from blackstart.reports.drill.allure_logger import mask_title
 from blackstart.reports.drill.allure_recorder import AllureRecorder
 from blackstart.reports.drill.annotations import write_annotations
 from blackstart.reports.drill.summary import write_summary
-from blackstart.reports.findings.update import reread_drills
 from blackstart.reports.history.record import DrillHistoryEntry, read_stored_drill
 from blackstart.runtime.shipped import shipped_module_name
+lazy from blackstart.plugin.not_run import record_not_run
+lazy from blackstart.reports.findings.update import reread_drills
 
 NOT_CALLED = "the test's function did not run to its end, so it proves nothing"
 

@@ -12,12 +12,6 @@ from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.site.hosting import running_hosts
 from blackstart.plugin.consent_hints import want_consent
 from blackstart.plugin.outcome import REFUSED
-from blackstart.plugin.service_ids import (
-    could_be_selected,
-    id_for_name,
-    id_for_service,
-    keywords_for_unread_host,
-)
 from blackstart.plugin.settings import SETTINGS
 from blackstart.plugin.targets import (
     SERVICE_FIXTURE,
@@ -44,6 +38,12 @@ lazy from blackstart.observe.services.report import (
     untried_services,
 )
 lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.service_ids import (
+    could_be_selected,
+    id_for_name,
+    id_for_service,
+    keywords_for_unread_host,
+)
 lazy from blackstart.plugin.service_source import ServiceLister
 
 NO_UNITS = (

@@ -6,17 +6,16 @@ No socket is opened, no secret is resolved, and this computer's drill locks are 
 import argparse
 import shutil
 import time
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.plugin.user_code import has_user_code_run
-lazy from blackstart.drivers.base import SiteDrivers
 lazy from blackstart.model.site.inventory import Inventory
 lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.missing_site import suggest_inventory_option
 lazy from blackstart.plugin.unsupported_commands import UnsupportedCommandPlugin
 lazy from blackstart.practice.simulation.assumptions import assumptions
 lazy from blackstart.practice.simulation.drivers import simulated_site
@@ -68,25 +67,19 @@ def unsupported_command(config: pytest.Config) -> Exception | None:
     return config.stash[_COMMANDS].error if _COMMANDS in config.stash else None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
 class SimulatedSitePlugin:
     """A pytest plugin that holds the in-memory site of a simulated run."""
 
-    world: SimulatedSiteState
-    site: SiteDrivers
-    commands: UnsupportedCommandPlugin
-
-    @classmethod
-    def from_options(cls, given: argparse.Namespace, inventory: Inventory) -> SimulatedSitePlugin:
+    def __init__(self, given: argparse.Namespace, inventory: Inventory) -> None:
         """Build the simulated site from the options. Raises ``UsageError`` for invalid ones."""
         for name, why in EXCLUDED.items():
             if getattr(given, name):
                 raise UsageError(f"--simulated cannot be combined with --{name}: {why}")
         lies = load_world_file(resolve_shipped(given.world), inventory) if given.world else None
-        world = SimulatedSiteState(inventory, lies)
-        site = simulated_site(world)
-        commands = UnsupportedCommandPlugin(site.runner)
-        return cls(world, replace(site, runner=commands), commands)
+        self.world = SimulatedSiteState(inventory, lies)
+        site = simulated_site(self.world)
+        self.commands = UnsupportedCommandPlugin(site.runner)
+        self.site = replace(site, runner=self.commands)
 
     def pytest_configure(self, config: pytest.Config) -> None:
         """Register the plugin that watches the commands of tests."""

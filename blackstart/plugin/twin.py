@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 from blackstart.errors import UsageError
-from blackstart.plugin.missing_site import suggest_inventory_option
 from blackstart.runtime.directories import VERIFIED
 lazy from blackstart.connect.access import ssh_runner, ssh_targets
 lazy from blackstart.connect.locate import location_of
@@ -22,6 +21,7 @@ lazy from blackstart.copies.twin.site import reader_process
 lazy from blackstart.copies.twin.site.plan import TwinSiteOptions, TwinSitePlan, plan_site
 lazy from blackstart.copies.twin.site.sandbox import take_handover
 lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.missing_site import suggest_inventory_option
 lazy from blackstart.plugin.service_source import with_services
 lazy from blackstart.plugin.twin_session import TwinSessionPlugin
 lazy from blackstart.runtime.signals import signals_as_interrupts

@@ -9,10 +9,10 @@ from types import ModuleType
 import pytest
 
 from blackstart.plugin.display import DISPLAY
-from blackstart.plugin.plan_errors import PlanErrorsPlugin
 from blackstart.runtime.shipped import shipped_module_name
 lazy from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
 lazy from blackstart.plugin.plan_allure import PlanAllurePlugin
+lazy from blackstart.plugin.plan_errors import PlanErrorsPlugin
 
 USER_CODE: pytest.StashKey[UserCodePlugin] = pytest.StashKey()
 NOTICE = (

@@ -21,8 +21,8 @@ from blackstart.model.results.questions import (
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.text import join_first
-from blackstart.observe.hoststate.diagnosing.verdict_rows import question_of_kind
 from blackstart.ui.terminal import ROW_MARKS
+lazy from blackstart.observe.hoststate.diagnosing.verdict_rows import question_of_kind
 
 MAX_NAMES = 3
 PRECISE_S = 10.0

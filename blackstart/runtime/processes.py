@@ -9,7 +9,6 @@ import gc
 import os
 import runpy
 import signal
-import subprocess
 import sys
 import time
 import weakref
@@ -20,6 +19,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import IO, NoReturn
 lazy import ctypes
+lazy import subprocess
 
 from blackstart.pace import SLOWNESS, VARIABLE, parse_slowness
 from blackstart.runtime.directories import SiteDirectories, using_directories

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-lazy from blackstart.model.site.inventory import Tolerance
-lazy from blackstart.observe.hoststate.changes import StateRegression
-lazy from blackstart.observe.hoststate.model import HostState
+from blackstart.model.site.inventory import Tolerance
+from blackstart.observe.hoststate.changes import StateRegression
+from blackstart.observe.hoststate.model import HostState
 
 BOOTS, LOGIN, REBOOTS = "twin_boots", "twin_accepts_login", "twin_reboots"
 UNITS, PORTS, CONTAINERS = "twin_runs_units", "twin_opens_ports", "twin_runs_containers"

@@ -27,7 +27,6 @@ from blackstart.drills.engine.context import DrillContext
 from blackstart.drills.engine.forecasting import RecoveryForecaster
 from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 from blackstart.drills.engine.log import DrillLogWriter
-from blackstart.drills.engine.own_reboot.first_half import FirstHalfExecutor
 from blackstart.drills.engine.preflight import DrillPreflight, with_present_placement
 from blackstart.drills.engine.progress import with_progress_marks
 from blackstart.drills.engine.run import DrillExecutor
@@ -72,6 +71,7 @@ from blackstart.model.values.text import join_first
 from blackstart.observe.suites.model import PytestSuite
 from blackstart.pace import paced
 from blackstart.runtime.shipped import shipped_module_name
+lazy from blackstart.drills.engine.own_reboot.first_half import FirstHalfExecutor
 lazy from blackstart.drivers import testinfra_host
 lazy from blackstart.drivers.testinfra_host import TestinfraHost
 

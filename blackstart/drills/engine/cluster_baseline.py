@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.observe.hoststate.kubernetes.views import has_workloads, is_read_on_server
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.reading.kubernetes_api import MissingPermissions
+lazy from blackstart.observe.hoststate.kubernetes.views import has_workloads, is_read_on_server
+lazy from blackstart.observe.hoststate.reading.kubernetes_api import MissingPermissions
 
 
 def read_cluster_baseline(

@@ -13,10 +13,13 @@ from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE, host_of_subject
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting.blocked_services import lost_subjects, needs_repair
-from blackstart.observe.hoststate.waiting.early_stop import host_idle_s
-from blackstart.observe.hoststate.waiting.wait_policy import LONGEST_POLL_S
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter
+lazy from blackstart.observe.hoststate.waiting.blocked_services import lost_subjects, needs_repair
+lazy from blackstart.observe.hoststate.waiting.early_stop import host_idle_s
+lazy from blackstart.observe.hoststate.waiting.wait_policy import LONGEST_POLL_S
+lazy from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter
+
+# A dataclass evaluates its annotations. This alias keeps the import lazy.
+type _Waiters = Mapping[str, HostRecoveryWaiter]
 
 
 @dataclass
@@ -24,7 +27,7 @@ class EarlyLossFinder:
     """Finds the losses that nothing on their host will repair before ``deadline``."""
 
     site: SiteDrivers
-    waits: Mapping[str, HostRecoveryWaiter]
+    waits: _Waiters
     deadline: float
     _due_at: dict[str, float] = field(default_factory=dict)
     _lost_since: dict[str, dict[str, float]] = field(default_factory=dict)

@@ -20,7 +20,6 @@ from blackstart.drills.faults.base import (
     SupportsActiveFaultCheck,
     UnobservedFaultResult,
 )
-from blackstart.drills.faults.oom_return import UnsupervisedGuestsResult
 from blackstart.drills.faults.planned_undo import undo_host
 from blackstart.drills.faults.power_loss import PowerCutConfirmation
 from blackstart.drills.faults.restore.judge import (
@@ -34,6 +33,7 @@ from blackstart.model.results.host_comparison import service_path
 from blackstart.model.results.invariant_names import REBOOT_COMMAND_WARNING
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
+lazy from blackstart.drills.faults.oom_return import UnsupervisedGuestsResult
 
 
 class FaultProofRecorder(DrillComponent):

@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.faults.nas_clients import affected_mounts, interrupted_protocols
 from blackstart.drills.safety.guards.rest import hosts_shut_down
-from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.faults.parameters import PROTOCOLS
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.storage.readers import fails_during_outage
-from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
+lazy from blackstart.linux.mounts import PROTOCOL_OF_TYPE
+lazy from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
 
 
 def clock_offset(read: TimestampedHostState, earlier: float | None = None) -> float | None:

@@ -27,7 +27,7 @@ from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.restore.judge import require_still_running
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.safety.guards.rest import hosts_shut_down
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
 from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import DriverError, Rejected, UsageError

@@ -23,40 +23,49 @@ from blackstart.drills.invariants.came_back import (
     judge_unreadable,
 )
 from blackstart.drivers.base import CommandRunner, SiteDrivers
-from blackstart.drivers.ssh.refusals import KeyRefused
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError
 from blackstart.model.outages.subjects import AT_ONCE
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.monitor_results import MonitoringComparison
-from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
-from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import OfflineScope
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
-from blackstart.observe.hoststate.diagnosing.boot_causes import failed_checks_of, with_diagnoses
-from blackstart.observe.hoststate.diagnosing.guest_starts import failed_guest_checks
-from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races
-from blackstart.observe.hoststate.losses.logs import read_logs
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.reading.baseline_reuse import is_steady, renew_baseline
-from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import (
     PAUSE_S,
     READ_S,
     HostStateReader,
     baseline_pause_s,
 )
-from blackstart.observe.hoststate.waiting.wait_policy import PollAgainDecision, RecoveryWaitPolicy
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, TimestampedHostState
 from blackstart.runtime.redaction import without_secrets
+lazy from blackstart.drivers.ssh.refusals import KeyRefused
+lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.model.results.sudo import for_login_of
+lazy from blackstart.observe.hoststate.behaviour.site_addresses import site_peers
+lazy from blackstart.observe.hoststate.diagnosing.boot_causes import (
+    failed_checks_of,
+    with_diagnoses,
+)
+lazy from blackstart.observe.hoststate.diagnosing.guest_starts import failed_guest_checks
+lazy from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races
+lazy from blackstart.observe.hoststate.losses.logs import read_logs
+lazy from blackstart.observe.hoststate.reading.baseline_reuse import is_steady, renew_baseline
+lazy from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
+lazy from blackstart.observe.hoststate.waiting.wait_policy import (
+    PollAgainDecision,
+    RecoveryWaitPolicy,
+)
+lazy from blackstart.observe.hoststate.waiting.waiter import (
+    HostRecoveryWaiter,
+    TimestampedHostState,
+)
 
 FORMAT = 7
 """Formats 1 to 6 lack some fields of the states, which all have defaults."""

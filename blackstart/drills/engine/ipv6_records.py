@@ -8,9 +8,9 @@ Nothing is compared for a name whose query got no answer before the fault.
 from dataclasses import dataclass, field
 
 from blackstart.drivers.base import SiteDrivers
-from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.collect.dns_queries import PAUSE_S, SILENT_AFTER
+lazy from blackstart.model.network.ipv6_records import compare_records
 
 Answers = dict[str, Observed[tuple[str, ...]]]
 

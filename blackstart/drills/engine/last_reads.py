@@ -6,10 +6,10 @@ from typing import NamedTuple
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
-from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.model import HostServices
 from blackstart.pace import paced
+lazy from blackstart.observe.hoststate.waiting.waiter import TimestampedHostState
+lazy from blackstart.observe.services.collect import read_services
 
 RECENT_S = paced(60.0)
 """The age beyond which a host's state is not reused."""
@@ -17,11 +17,16 @@ FRESH_S = paced(30.0)
 """The same for the site's facts and a host's services, on which the guards decide."""
 
 
+# These aliases keep the imports lazy, because a simulated drill reads no host's state.
+type _State = HostState
+type _TimestampedState = TimestampedHostState
+
+
 class RecoveredHost(NamedTuple):
     """The baseline of a host that came back, and the read that showed it."""
 
-    baseline: HostState
-    read: TimestampedHostState
+    baseline: _State
+    read: _TimestampedState
 
 
 @dataclass

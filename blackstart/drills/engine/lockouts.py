@@ -4,14 +4,14 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from blackstart.drivers.base import CommandResult, CommandRunner, SiteDrivers
-from blackstart.drivers.ssh.refusals import KeyRefused
-from blackstart.model.hosts import fstab
-from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.repairs.display import append_fix
-from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
-from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
-from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.drivers.ssh.refusals import KeyRefused
+lazy from blackstart.model.hosts import fstab
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.observe.collect.host.boot import DEADLINE_S, SECTIONS, collect_boot_facts
+lazy from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
+lazy from blackstart.observe.hoststate.losses.logs import edited_access_files
 
 _LEAST_FREE_BYTES = 1 << 20
 _ACCESS_UNITS = ("ssh.service", "nftables.service", "netfilter-persistent.service")

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from blackstart.drills.engine.client_effects import with_client_effects
-from blackstart.drills.engine.clients import describe_clients, describe_share_readers
 from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.follow_ups import nest_in_cut
 from blackstart.drills.engine.ipv6_records import with_ipv6_records_before
@@ -30,13 +29,11 @@ from blackstart.drills.engine.undeclared import (
 )
 from blackstart.drills.faults.base import Fault, FaultPlan, FaultReversibility
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
-from blackstart.drills.safety.chain import next_chain_link
 from blackstart.drills.safety.guard import SafetyGuardContext, run_guards
 from blackstart.drills.safety.guards.blockers import NoKnownBlockerGuard
 from blackstart.drills.safety.guards.consent import NoOpenFaultsGuard, describe_open_faults
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guest_logins import plan_with_login
-from blackstart.drills.safety.init_system import require_systemd
 from blackstart.drills.safety.journal import site_fields
 from blackstart.drills.safety.lost_journals import close_drills_without_journal
 from blackstart.drills.safety.options import (
@@ -45,10 +42,8 @@ from blackstart.drills.safety.options import (
     ProgressMessage,
     ProgressMessageKind,
 )
-from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
 from blackstart.drills.safety.state_directory import user_at_host
 from blackstart.drivers.base import ProbeRunnerProtocol, SiteDrivers
-from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import BlackstartError, DriverError, Refusal
 from blackstart.model.faults import strength
 from blackstart.model.faults.deadman import DeadManTimer
@@ -66,6 +61,15 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.pace import SLOWNESS, paced
 from blackstart.runtime.invocation import inventory_file
+lazy from blackstart.drills.engine.clients import describe_clients, describe_share_readers
+lazy from blackstart.drills.safety.chain import next_chain_link
+lazy from blackstart.drills.safety.init_system import require_systemd
+lazy from blackstart.drills.safety.shared_kernel import refuse_on_shared_kernel
+lazy from blackstart.drivers.operating_system import require_linux
+lazy from blackstart.runtime.lazy_imports import resolve_lazy_imports
+
+_NEEDED_DURING_A_FAULT = ("blackstart.drills.", "blackstart.model.", "blackstart.observe.")
+"""These packages are imported in advance: a fault may take away the disk or the memory for that."""
 
 
 def with_present_placement(site: SiteDrivers) -> SiteDrivers:
@@ -207,6 +211,8 @@ class DrillPreflight(DrillComponent):
         with self._journalling_refusal():
             self._plan_and_run_guards()
             self.drill.follow_ups.validate()
+            if not self.site.simulated:
+                resolve_lazy_imports(*_NEEDED_DURING_A_FAULT)
             probes = self.drill.probes
             try:
                 self._start_observing()

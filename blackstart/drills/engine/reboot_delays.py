@@ -17,9 +17,9 @@ from blackstart.drivers.sections import LOGIN_S, run_section, shell_section
 from blackstart.errors import DriverError
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.hoststate.guests.commands import for_guest
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.predict.forecast.past_boots import BootTimings, ShutdownTimings, TimeSpan
+lazy from blackstart.observe.hoststate.guests.commands import for_guest
 
 MIN_SHARE = 0.25
 """The share of a slow shutdown or boot from which a guest or unit is named."""

@@ -16,7 +16,7 @@ from blackstart.model.faults.strength import (
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import PastDrill
 from blackstart.predict.forecast.past_boots import PastBoots
-from blackstart.predict.forecast.read_boots import past_boots
+lazy from blackstart.predict.forecast.read_boots import past_boots
 
 MIN_OUTAGE_S = 120.0
 """The shortest realistic outage, in which a job that runs every minute runs at least once."""

@@ -22,10 +22,9 @@ from blackstart.drills.faults.registry import reverter_of
 from blackstart.drills.faults.restore.status import reset_attempts
 from blackstart.drills.faults.restore.steps import restore_steps
 from blackstart.drills.safety.host_lease import SHORT_TIMEOUT_S, HostLeaseClient, hosts_to_read
-from blackstart.drills.safety.journal import DrillJournal, DrillJournalEntry
+from blackstart.drills.safety.journal import PUT_BACK, DrillJournal, DrillJournalEntry
 from blackstart.drills.safety.lost_journals import close_drills_without_journal, is_trusted_user
 from blackstart.drills.safety.open_faults import (
-    PUT_BACK,
     UnrevertedFault,
     find_open_faults,
     unregister_closed_drills,

@@ -51,10 +51,8 @@ from blackstart.drills.faults.restore.judge import (
 )
 from blackstart.drills.faults.restore.stopped import suspend_restart_policies
 from blackstart.drills.invariants.base import Invariant
-from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
 from blackstart.drills.safety.guards.rest import record_outages
-from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import BLOCK_AFTER_BOOT, PLANNED
 from blackstart.drills.safety.options import ProgressMessage, ProgressMessageKind
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
@@ -62,6 +60,7 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import normal_timeouts
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.drills.safety.deadman import RETRY_S, DeadManTimerRenewer
 
 NOTE = "scenario.note"
 

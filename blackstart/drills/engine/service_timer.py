@@ -17,7 +17,7 @@ from blackstart.observe.hoststate.waiting.outage_times import (
     has_open_outage,
     time_fault,
 )
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
+lazy from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 
 PAUSE_S = 2.0
 CONFIRM_PAUSE_S = 5.0

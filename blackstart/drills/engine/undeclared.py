@@ -10,7 +10,6 @@ from dataclasses import replace
 from blackstart.drills.engine.steady_state import make_ha_start_predicate
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.planned_undo import undo_host
-from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drills.invariants.came_back import HostStatesAroundFault
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
@@ -29,6 +28,7 @@ from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.hoststate.guests.compare import compared_ids, guests_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 
 RUNS, DOWN = "runs", "does not run"
 BOUND_S = paced(300.0)

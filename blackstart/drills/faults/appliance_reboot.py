@@ -19,13 +19,11 @@ from blackstart.drills.faults.base import (
     FinalFaultConfirmation,
     UnobservedFaultResult,
 )
-from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
 from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_kubernetes_boot_id
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import CommandResult, RunningProgram, SiteDrivers
 from blackstart.drivers.switches.base import hash_declaration
-from blackstart.drivers.switches.output import quote_output
 from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import Refusal
 from blackstart.model.faults.parameters import Value, number
@@ -33,6 +31,8 @@ from blackstart.model.outages.subjects import subjects_at
 from blackstart.model.site.reboot_command import RebootCommand
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
+lazy from blackstart.drivers.switches.output import quote_output
 
 NOT_RUN_CODES = (126, 127)
 """The exit codes of a shell that could not execute or find a program."""

@@ -13,28 +13,28 @@ from typing import Annotated, Any, ClassVar, Protocol, runtime_checkable
 
 from pydantic import BeforeValidator, ConfigDict, SerializeAsAny, TypeAdapter
 
-from blackstart.drills.faults.reminder import MessageThrottle
 from blackstart.drills.faults.steps import read_undo
-from blackstart.drivers.base import BackOn, SiteDrivers
-from blackstart.drivers.time import Deadline, wait_for
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import DeadManTimer
-from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.faults.parameters import Value
-from blackstart.model.faults.service_target import ServiceTarget, service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.strength import KEY as STRENGTH
 from blackstart.model.faults.strength import FaultStrength, RealisticFaultCriteria
-from blackstart.model.hypervisors.guest_access import enterable_containers
-from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
-from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
-from blackstart.model.repairs.guests import GuestCommands
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import ssh_command
 from blackstart.model.values.durations import format_time_left
 from blackstart.model.values.observed import stored_keys
-from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.runtime.invocation import program_command
+lazy from blackstart.drills.faults.reminder import MessageThrottle
+lazy from blackstart.drivers.base import BackOn, SiteDrivers
+lazy from blackstart.drivers.time import Deadline, wait_for
+lazy from blackstart.model.faults.internet_cut import InternetCut
+lazy from blackstart.model.faults.service_target import ServiceTarget, service_key
+lazy from blackstart.model.hypervisors.guest_access import enterable_containers
+lazy from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
+lazy from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+lazy from blackstart.model.repairs.guests import GuestCommands
+lazy from blackstart.observe.collect.local_machine import local_nodes
 
 # The keys of ``FaultPlan.parameters`` that are read outside this package; each has a property.
 AFFECTED = "affected"

@@ -11,7 +11,7 @@ from blackstart.model.faults.deadman import RUN
 from blackstart.model.faults.service_target import Namespace
 from blackstart.model.faults.steps import PATIENCE_S, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit
-from blackstart.model.values.shell import to_shell
+lazy from blackstart.model.values.shell import to_shell
 
 CONTAINER_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,254}$"
 ContainerName = Annotated[str, Field(pattern=CONTAINER_NAME)]

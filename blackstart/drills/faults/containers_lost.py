@@ -30,9 +30,7 @@ from blackstart.drills.faults.guest_stop import (
 )
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
-from blackstart.drills.faults.redeploying import plan_redeployment, run_on_guest
 from blackstart.drills.faults.service import BITE_S
-from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks, quote_units
@@ -41,6 +39,8 @@ from blackstart.model.faults.undo import RedeployComposeProjectStep, StartUnitSt
 from blackstart.model.hosts.service_units import DOCKER_UNITS
 from blackstart.model.outages.subjects import subjects_on
 from blackstart.model.site.inventory import Inventory
+lazy from blackstart.drills.faults.redeploying import plan_redeployment, run_on_guest
+lazy from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 
 BOOT_JOBS = """\
 systemctl show --property=Id,UnitFileState,WorkingDirectory,ExecStart \

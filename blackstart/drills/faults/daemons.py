@@ -11,14 +11,14 @@ from dataclasses import dataclass
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
-from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hosts.service_units import MAAS_DEB_UNITS, MAAS_SNAP
-from blackstart.model.values.shell import to_shell
-from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, messages
 from blackstart.pace import paced
 from blackstart.runtime.redaction import quote_log
+lazy from blackstart.drills.faults.units import RUNS, STOPPED, read_unit_states
+lazy from blackstart.model.values.shell import to_shell
+lazy from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, messages
 
 SNAP_START_S = paced(20.0)
 """Seconds for which each of the three attempts of a revert waits for the snap's daemons."""

@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from blackstart.drills.faults.service_container import ContainerStopFault
 from blackstart.drills.faults.service_stop import ServiceStopFault
 from blackstart.drills.faults.service_unit import UnitStopFault
-from blackstart.drills.faults.units import full_unit_names
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.parameters import DURATION
 from blackstart.model.faults.strength import FaultParameterRequirement, RealisticFaultCriteria
-from blackstart.model.network.lease_time import lease_to_outlast_s
 from blackstart.model.values.durations import format_duration
+lazy from blackstart.drills.faults.units import full_unit_names
+lazy from blackstart.model.network.lease_time import lease_to_outlast_s
 
 MARGIN_S = 30.0
 """Extra seconds, so that even a freshly renewed lease expires and its client notices."""

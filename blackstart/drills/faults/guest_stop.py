@@ -19,8 +19,6 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drills.faults.on_host import HostFault, require_deadman
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
-from blackstart.drills.faults.redeploying import plan_redeployment
-from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import StopGuestStep
@@ -29,6 +27,8 @@ from blackstart.model.faults.undo import COMPOSE, RedeployComposeProjectStep
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.drills.faults.redeploying import plan_redeployment
+lazy from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 
 BITE_S = paced(30.0)
 WIPE_TIMEOUT_S = paced(60.0)

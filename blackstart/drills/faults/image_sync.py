@@ -25,18 +25,18 @@ from blackstart.drills.faults.memory_readings import (
     start_actions_for_running_guests,
 )
 from blackstart.drills.faults.on_host import require_deadman
-from blackstart.drills.faults.oom_return import prove_victims_returned
 from blackstart.drills.faults.oom_victims import read_workloads
 from blackstart.drills.faults.planned_undo import UndoStepReverter
-from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import ImageImportControl, SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
-from blackstart.model.repairs.maas import stop_maas_image_import
 from blackstart.model.site.hosting import has_guests, maas_hosts
 from blackstart.pace import paced
 from blackstart.runtime.redaction import quote_log
+lazy from blackstart.drills.faults.oom_return import prove_victims_returned
+lazy from blackstart.drills.faults.restore.plan import undo_for_any_victim
+lazy from blackstart.model.repairs.maas import stop_maas_image_import
 
 BITE_S = paced(180.0)
 """Seconds to wait for an import to start; MAAS queues it for a worker, which asks the mirror."""

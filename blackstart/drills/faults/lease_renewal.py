@@ -16,7 +16,6 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
 from blackstart.drills.faults.base import (
     DHCP_CLIENT_UNIT,
     Fault,
@@ -29,7 +28,6 @@ from blackstart.drills.faults.base import (
 )
 from blackstart.drills.faults.on_host import run_guarded
 from blackstart.drills.faults.planned_undo import UndoStepReverter
-from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
 from blackstart.model.faults.changes import RestartUnitStep
@@ -40,6 +38,8 @@ from blackstart.model.values.ip_addresses import addresses_of_mac
 from blackstart.observe.collect.dhcp_clients import INFINITE_LIFETIME, READ_ADDRESSES
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_and_shorten
+lazy from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
+lazy from blackstart.drills.faults.units import first_active_unit, read_invocation_id
 
 # A DHCP client sets an address's lifetime to that of its lease (ip-address(8): ``valid_lft``),
 # while a static address never expires. So the expiry time shows whether there is a lease, and

@@ -39,7 +39,6 @@ from blackstart.drills.faults.memory_readings import (
     start_actions_for_running_guests,
 )
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.oom_advice import advise
 from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
@@ -48,28 +47,29 @@ from blackstart.drills.faults.oom_restart import (
     describe_missing,
     read_missing,
 )
-from blackstart.drills.faults.oom_return import prove_victims_returned
 from blackstart.drills.faults.oom_victims import (
     StartKilledServicesStep,
     read_workloads,
     victim_of,
 )
 from blackstart.drills.faults.planned_undo import run_undo_actions
-from blackstart.drills.faults.restore.plan import undo_for_any_victim
 from blackstart.drills.faults.restore.steps import RestoreServiceStep, find_step, unwrap
-from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected, Unreachable, scenario_error
 from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import StartGuestStep
-from blackstart.model.hosts.oom import killed_cgroup
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.hypervisors.guest_tools import find_tool
 from blackstart.model.outages.subjects import subjects_on
 from blackstart.model.site.hosting import has_guests
 from blackstart.model.values.text import join_first
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.oom_advice import advise
+lazy from blackstart.drills.faults.oom_return import prove_victims_returned
+lazy from blackstart.drills.faults.restore.plan import undo_for_any_victim
+lazy from blackstart.drills.faults.running_guests import running_guests
+lazy from blackstart.model.hosts.oom import killed_cgroup
 
 NAME = "memory"
 BITE_BASE_S = paced(240.0)

@@ -10,15 +10,15 @@ import re
 from dataclasses import dataclass
 
 from blackstart.drills.faults.memory_fill import COUNT_GUESTS
-from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.undo import StartGuestStep
-from blackstart.model.hosts.oom import killed_guest
 from blackstart.model.hypervisors.guest_ids import matches_kernel_log_id
 from blackstart.model.hypervisors.guest_tools import GuestId
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.running_guests import refuse_transient_guests, running_guests
+lazy from blackstart.model.hosts.oom import killed_guest
 
 # --- Detection of userspace OOM killers.
 #

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, FinalFaultConfirmation
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
-from blackstart.model.network.address_reservations import reservation_fix
 from blackstart.model.network.moved_nodes import (
     MovedNode,
     NodeAddressBaseline,
@@ -19,6 +18,7 @@ from blackstart.model.network.moved_nodes import (
     has_readable_dhcp_server,
 )
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.model.network.address_reservations import reservation_fix
 
 BASELINES = "node_addresses"
 """The key in ``FaultPlan.state_before`` of each rebooted node's ``NodeAddressBaseline``."""

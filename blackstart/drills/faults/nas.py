@@ -30,8 +30,6 @@ from blackstart.drills.faults.nas_clients import (
 from blackstart.drills.faults.nas_exports import NfsUnexportStep, export_path
 from blackstart.drills.faults.nas_ports import BLOCKED_PORTS, BlockTcpPortStep
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.registry import changes_of
-from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.changes import undo_of
@@ -44,6 +42,8 @@ from blackstart.model.outages.share_clients import shares_of
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import NfsMount
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.registry import changes_of
+lazy from blackstart.drills.faults.restore.plan import with_side_effects
 
 EXPORTS = "exportfs -s"
 DECLARED = "cat /etc/exports /etc/exports.d/*.exports 2>/dev/null; true"

@@ -20,7 +20,7 @@ from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.share_clients import assumed_mounts, shares_of
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.values.ip_addresses import bracket_ipv6
-from blackstart.observe.collect.writes.addresses import address_of_endpoint
+lazy from blackstart.observe.collect.writes.addresses import address_of_endpoint
 
 CONNECTIONS = "ss -tn state established '( sport = :2049 or sport = :445 or sport = :139 )'"
 _CONNECTION = re.compile(r"^\d+ +\d+ +\S+:(\d+) +(\S+:\d+)", re.MULTILINE)

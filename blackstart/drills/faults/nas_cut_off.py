@@ -29,10 +29,10 @@ from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.share_clients import ASSUMED_POD_MOUNT, assumed_pod_server, shares_of
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.site.consent_entry import PODS
-from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.hosting import consents_for_pods
 from blackstart.model.site.inventory import NfsMount
 from blackstart.model.values.printable import printable
+lazy from blackstart.model.site.consent_hint import consent_command
 
 MOUNTED = (
     f'echo "$HOME"; findmnt --json --list --types {",".join(PROTOCOL_OF_TYPE)} '

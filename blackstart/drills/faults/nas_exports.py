@@ -4,9 +4,9 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.linux.mounts import unescape
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol, UndoStep
-from blackstart.model.values.shell import to_shell
+lazy from blackstart.linux.mounts import unescape
+lazy from blackstart.model.values.shell import to_shell
 
 ExportPath = Annotated[str, Field(pattern=r"^/[A-Za-z0-9/._-]{1,200}$")]
 ExportClient = Annotated[str, Field(pattern=r"^[A-Za-z0-9*?@._:/\[\]-]{1,200}$")]

@@ -7,7 +7,7 @@ from pydantic import Field
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.hosts.mount_probe import PORTS
-from blackstart.model.values.shell import to_shell
+lazy from blackstart.model.values.shell import to_shell
 
 BLOCKED_PORTS = {
     "nfs": {"blackstart_nas_block": PORTS["nfs"]},

@@ -4,12 +4,12 @@ import re
 
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
-from blackstart.drills.faults.units import stop_steps_for_unit
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.linux.systemd import parse_blocks
 from blackstart.model.faults.changes import StopUnitStep
 from blackstart.model.faults.steps import Answers, SimulatedHostProtocol
+lazy from blackstart.drills.faults.units import stop_steps_for_unit
 
 NFS_UNITS = ("nfs-server.service", "nfs-kernel-server.service")
 SMB_UNITS = ("smbd.service", "smb.service", "ksmbd.service")

@@ -15,13 +15,13 @@ from blackstart.drills.faults.base import (
     manual_command,
 )
 from blackstart.drills.faults.planned_undo import UndoStepReverter
-from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import undo_of
 from blackstart.model.faults.deadman import FIRED, NOT_RENEWED, DeadManTimer
 from blackstart.model.faults.steps import FaultStep
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.registry import changes_of
 
 CHANGE_TIMEOUT_S = paced(60.0)
 LOOK_TIMEOUT_S = paced(15.0)

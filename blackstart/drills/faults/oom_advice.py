@@ -8,8 +8,8 @@ from blackstart.errors import DriverError
 from blackstart.linux.systemd import parse_properties
 from blackstart.model.faults.service_target import ServiceKind
 from blackstart.model.faults.undo import ENGINE_RUNS
-from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
+lazy from blackstart.model.repairs.containers import set_restart_policy
 
 READ_TIMEOUT_S = paced(15.0)
 SHOW_UNIT = "systemctl show --property=ActiveState,Restart,Result,OOMPolicy -- "

@@ -30,7 +30,6 @@ from blackstart.drills.faults.base import (
 from blackstart.drills.faults.boot_state import read_boot
 from blackstart.drills.faults.memory_readings import read_oom_kills
 from blackstart.drills.faults.on_host import CHANGE_TIMEOUT_S, run_guarded
-from blackstart.drills.faults.oom_imitation import SigkillProcessesStep, find_other_victims
 from blackstart.drills.faults.oom_restart import (
     RETURN_S,
     SETTLE_S,
@@ -42,10 +41,7 @@ from blackstart.drills.faults.oom_restart import (
 )
 from blackstart.drills.faults.oom_victims import RunningWorkloads, read_workloads
 from blackstart.drills.faults.planned_undo import UndoStepReverter, run_undo_actions
-from blackstart.drills.faults.registry import changes_of
-from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drills.faults.restore.steps import find_step, unwrap
-from blackstart.drills.faults.service_kill import check_time_allowed
 from blackstart.drills.faults.service_processes import (
     READ_TIMEOUT_S,
     ProcessEntry,
@@ -54,17 +50,21 @@ from blackstart.drills.faults.service_processes import (
     with_process_list,
 )
 from blackstart.drills.faults.service_reference import SafeName
-from blackstart.drills.faults.units import find_dependent_units
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected, scenario_error
-from blackstart.linux.cgroups import locate
 from blackstart.linux.virtualisation import SHARES_KERNEL
-from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import StartUnitStep, StopTransientUnitStep
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.oom_imitation import SigkillProcessesStep, find_other_victims
+lazy from blackstart.drills.faults.registry import changes_of
+lazy from blackstart.drills.faults.restore.plan import with_side_effects
+lazy from blackstart.drills.faults.service_kill import check_time_allowed
+lazy from blackstart.drills.faults.units import find_dependent_units
+lazy from blackstart.linux.cgroups import locate
+lazy from blackstart.model.faults.network_changes import is_network_unit
 
 _SH = ShellScriptFile(__file__)
 DECOY = "blackstart-oom-decoy.service"

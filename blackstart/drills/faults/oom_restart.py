@@ -10,7 +10,6 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from blackstart.drills.faults.oom_advice import advise
 from blackstart.drills.faults.service_processes import (
     READ_TIMEOUT_S,
     ExpectedProcesses,
@@ -22,6 +21,7 @@ from blackstart.errors import Rejected
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.steps import UndoStep
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.oom_advice import advise
 
 _SH = ShellScriptFile(__file__)
 RETURN_S = paced(120.0)

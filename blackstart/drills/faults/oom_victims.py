@@ -16,13 +16,13 @@ from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.service_processes import read_processes
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
-from blackstart.linux.cgroups import locate
 from blackstart.linux.systemd import parse_blocks
 from blackstart.linux.virtualisation import SHARES_KERNEL
 from blackstart.model.faults.steps import PATIENCE_S, UndoStep
 from blackstart.model.faults.undo import ENGINE_RUNS, Unit
-from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
+lazy from blackstart.linux.cgroups import locate
+lazy from blackstart.model.values.shell import to_shell
 
 LOOK_TIMEOUT_S = paced(60.0)
 ContainerId = Annotated[str, Field(pattern=r"^[0-9a-f]{12,64}$")]

@@ -16,7 +16,7 @@ from blackstart.drivers.base import PowerControl, PowerState, SiteDrivers
 from blackstart.drivers.switches.base import PowerOutletDriver, switch_of
 from blackstart.errors import DriverError, Refusal, TimedOut, Unreachable
 from blackstart.model.site.power_switch import PowerSwitch
-from blackstart.model.snapshots.readiness import PowerOnSetting
+lazy from blackstart.model.snapshots.readiness import PowerOnSetting
 
 POWER_ON = "power_on_settings"
 """The plan parameter with the ``PowerOnSetting`` of each switch that reports one."""
@@ -107,6 +107,10 @@ def _rescue_notices(switches: Mapping[str, PowerSwitch]) -> Iterator[str]:
             yield f"if {node} stays without power, restore it by hand: {switch.on_by_hand(node)}"
 
 
+# A dataclass evaluates its annotations. This alias keeps the import lazy.
+type _PowerOn = PowerOnSetting
+
+
 @dataclass(slots=True)
 class PowerOutletState:
     """The power supply of one node during a cut. Times are seconds on the drill's clock.
@@ -126,7 +130,7 @@ class PowerOutletState:
     kind: str
     has_timer: bool
     off_s: float
-    power_on: PowerOnSetting | None = None
+    power_on: _PowerOn | None = None
     cut_at: float | None = None
     due_at: float = 0.0
     restored_at: float | None = None

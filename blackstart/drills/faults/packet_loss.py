@@ -17,7 +17,6 @@ from pydantic import Field
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.registry import changes_of
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected, scenario_error
 from blackstart.model.faults.parameters import Value, number
@@ -25,6 +24,7 @@ from blackstart.model.faults.steps import ANY, Answers, FaultStep, SimulatedHost
 from blackstart.model.faults.undo import DeleteNftTableStep, OwnTable
 from blackstart.model.values.shell import to_shell
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.registry import changes_of
 
 MOST_PERCENT, MOST_DELAY_MS = 50, 1000
 """Upper limits for loss and delay; the same link must carry dead-man renewals and proofs."""

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
-from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.status import describe_unrestored, read_statuses
 from blackstart.drills.faults.restore.steps import RestoreServiceStep, restore_steps, unwrap
 from blackstart.drivers.base import SiteDrivers
@@ -16,6 +15,7 @@ from blackstart.model.results.fixes import Fix
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.restore.roles import find_role_conflict
 
 ACTION_TIMEOUT_S = paced(60.0)
 PROOF_TIMEOUT_S = paced(15.0)

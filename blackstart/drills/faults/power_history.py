@@ -37,12 +37,12 @@ from blackstart.model.outages.power_history import (
     describe_power_history,
 )
 from blackstart.model.outages.subjects import subject
-from blackstart.model.repairs.display import fix_lines
 from blackstart.model.site.hosting import node_of
 from blackstart.pace import paced
-from blackstart.predict.power.setup import build_power_setup
-from blackstart.predict.power.simulate import play
-from blackstart.predict.power.topology import PowerSetup
+lazy from blackstart.model.repairs.display import fix_lines
+lazy from blackstart.predict.power.setup import build_power_setup
+lazy from blackstart.predict.power.simulate import play
+lazy from blackstart.predict.power.topology import PowerSetup
 
 NOT_THE_RACK = (
     "the fault power-history only runs on the rack (the practice cluster), because "

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import try_read_boot
-from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 from blackstart.drills.faults.outlets import MAINS_KINDS, PowerOutletState
 from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_boot_or_watch
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.time import wait_for
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 
 POLL_S = 2.0
 HOLD_UP_S = 3.0

@@ -32,8 +32,6 @@ from blackstart.drills.faults.boot_state import (
     read_boot,
     try_read_boot,
 )
-from blackstart.drills.faults.command_reboot import CommandRebootFault
-from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.outlets import add_switches, uses_switches
 from blackstart.drills.faults.switched_cut import OutletPowerCutter
 from blackstart.drivers.base import SiteDrivers
@@ -43,6 +41,8 @@ from blackstart.model.faults.parameters import Value, number
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.command_reboot import CommandRebootFault
+lazy from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 
 __all__ = [
     "BITE_WINDOW_S",

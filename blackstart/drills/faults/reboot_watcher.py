@@ -3,12 +3,12 @@
 from itertools import groupby, pairwise
 
 from blackstart.drills.faults.boot_state import BootStatus, try_read_boot
-from blackstart.drills.faults.reboot_peers import PeerWatcher
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.outages.samples import ProbeSample
 from blackstart.model.outages.subjects import subject
 from blackstart.model.values.text import join_first
+lazy from blackstart.drills.faults.reboot_peers import PeerWatcher
 
 MIN_LOST_PINGS = 5
 """The pings in a row, one a second, that a node must miss. A network may lose a few."""

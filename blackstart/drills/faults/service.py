@@ -22,12 +22,7 @@ from blackstart.drills.faults.daemons import (
     running_maas_units,
 )
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.drills.faults.units import (
-    first_active_unit,
-    full_unit_names,
-)
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 from blackstart.errors import Rejected
 from blackstart.model.faults.changes import RestartUnitStep, StopUnitStep
 from blackstart.model.faults.steps import FaultStep
@@ -42,6 +37,11 @@ from blackstart.model.hosts.service_units import (
 from blackstart.model.hypervisors.guest_ids import libvirt_connection_of
 from blackstart.model.outages.subjects import host_of_subject, subjects_of
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.units import (
+    first_active_unit,
+    full_unit_names,
+)
+lazy from blackstart.drivers.libvirt.hooks import require_guests_survive_restart
 
 BITE_S = paced(90.0)
 """Seconds to wait for a stop or restart: systemd's ``DefaultTimeoutStopSec``."""

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field, replace
 
 from blackstart.drills.faults.base import SERVED_PROTOCOLS, SERVICE, FaultPlan
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.restore.plan import with_side_effects
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.service_target import ServiceTarget
-from blackstart.observe.services.network import may_cut_network
+lazy from blackstart.drills.faults.restore.plan import with_side_effects
+lazy from blackstart.observe.services.network import may_cut_network
 
 
 @dataclass(frozen=True, eq=False)

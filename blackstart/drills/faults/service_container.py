@@ -29,9 +29,9 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep
-from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_and_shorten
+lazy from blackstart.model.repairs.containers import set_restart_policy
 
 EFFECT_S = paced(30.0)
 DEFAULT_STOP_S = 10

@@ -13,21 +13,21 @@ from blackstart.drills.faults.base import (
     FaultReversibility,
     poll_until_proven,
 )
-from blackstart.drills.faults.daemon_steps import KillDaemonStep
 from blackstart.drills.faults.on_host import LOOK_TIMEOUT_S
-from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.service_base import ServiceFault
 from blackstart.drills.faults.service_processes import ProcessEntry, read_processes
-from blackstart.drills.faults.units import (
-    find_units_stopping_with,
-    first_active_unit,
-    read_unit_states,
-)
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.daemon_steps import KillDaemonStep
+lazy from blackstart.drills.faults.registry import changes_of
+lazy from blackstart.drills.faults.units import (
+    find_units_stopping_with,
+    first_active_unit,
+    read_unit_states,
+)
 
 EFFECT_S = paced(30.0)
 _LIST_LISTENERS = "ss -Hltunp 2>/dev/null || true"

@@ -23,17 +23,17 @@ from blackstart.drills.faults.service_daemon import (
     find_unit_without_main_process,
 )
 from blackstart.drills.faults.unit_steps import SystemdUnitFaultStep, kill_command
-from blackstart.drills.faults.units import (
-    find_dependent_units,
-    full_unit_names,
-    read_invocation_id,
-    read_unit_states,
-)
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import scenario_error
 from blackstart.model.faults.steps import FaultStep, SimulatedHostProtocol
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.units import (
+    find_dependent_units,
+    full_unit_names,
+    read_invocation_id,
+    read_unit_states,
+)
 
 
 class KillMainProcessStep(SystemdUnitFaultStep):

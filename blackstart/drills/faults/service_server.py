@@ -18,11 +18,9 @@ from blackstart.drills.faults.service_container import (
     ContainerStopFault,
     PodmanRestartFault,
 )
-from blackstart.drills.faults.service_pod import PodRestartFault
 from blackstart.drills.faults.service_stop import ServiceStopFault
 from blackstart.drills.faults.service_target import RETURN_S
 from blackstart.drills.faults.service_unit import UnitRestartFault, UnitStopFault
-from blackstart.drills.faults.units import first_active_unit
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Refusal, Rejected, scenario_error
 from blackstart.linux.systemd import parse_blocks, quote_units
@@ -32,7 +30,9 @@ from blackstart.model.hypervisors.guest_access import service_access_refusal
 from blackstart.model.outages.subjects import hosts_with_login
 from blackstart.model.site.hosting import server_addresses
 from blackstart.observe.services.roles import units_allowed_by_role
-from blackstart.observe.services.servers import PORTS, NetworkServer, ServerLocator
+lazy from blackstart.drills.faults.service_pod import PodRestartFault
+lazy from blackstart.drills.faults.units import first_active_unit
+lazy from blackstart.observe.services.servers import PORTS, NetworkServer, ServerLocator
 
 RESTART = "service-restart"
 

@@ -12,20 +12,20 @@ from dataclasses import dataclass
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan, poll_until_proven
 from blackstart.drills.faults.service import BITE_S, find_service_units
 from blackstart.drills.faults.service_base import ServiceFault
-from blackstart.drills.faults.unit_hold import (
+from blackstart.drivers.base import SiteDrivers
+from blackstart.model.faults.steps import FaultStep
+from blackstart.observe.hoststate.changes import join_first_names
+lazy from blackstart.drills.faults.unit_hold import (
     LIST_EDITED_UNITS,
     AllowUnitStartStep,
     BlockUnitStartStep,
 )
-from blackstart.drills.faults.units import (
+lazy from blackstart.drills.faults.units import (
     STOPPED,
     full_unit_names,
     read_unit_states,
     stop_steps_for_unit,
 )
-from blackstart.drivers.base import SiteDrivers
-from blackstart.model.faults.steps import FaultStep
-from blackstart.observe.hoststate.changes import join_first_names
 
 
 @dataclass(frozen=True)

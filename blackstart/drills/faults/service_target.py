@@ -20,9 +20,9 @@ from blackstart.drills.faults.service_container import (
 from blackstart.drills.faults.service_kill import check_time_allowed
 from blackstart.drills.faults.service_unit import UnitKillFault, UnitRestartFault, UnitStopFault
 from blackstart.drills.faults.unit_steps import KillUnitStep, RestartUnitChainStep
-from blackstart.drills.faults.units import full_unit_names
 from blackstart.errors import scenario_error
 from blackstart.model.faults.service_target import ServiceTarget
+lazy from blackstart.drills.faults.units import full_unit_names
 
 RETURN_S = 60.0
 

@@ -14,11 +14,6 @@ from blackstart.drills.faults.unit_steps import (
     RestartUnitChainStep,
     StartMainProcessStep,
 )
-from blackstart.drills.faults.units import (
-    find_dependent_units,
-    find_units_stopping_with,
-    read_unit_states,
-)
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.model.faults.changes import StopUnitStep
@@ -26,6 +21,11 @@ from blackstart.model.faults.service_target import ServiceTarget
 from blackstart.model.faults.steps import FaultStep
 from blackstart.model.faults.undo import unit_argument
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.units import (
+    find_dependent_units,
+    find_units_stopping_with,
+    read_unit_states,
+)
 
 
 class _UnitFault(SingleServiceFault):

@@ -4,7 +4,7 @@ The list is closed so that a journal cannot make blackstart run anything else. I
 shared steps below and those named in the fault table. Only custom faults bring their own commands.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache, reduce
 from importlib import import_module
 from operator import or_
@@ -54,14 +54,29 @@ def simulated_answers() -> Answers:
     return {line: answer for answers in every for line, answer in answers.items()}
 
 
+def _step_classes() -> Iterator[type[HostCommandStep]]:
+    """Yield the allowed steps. Each fault's modules are imported only when its turn comes."""
+    yield from SHARED
+    for row in SHIPPED.values():
+        yield from map(resolve_name, row.steps)
+        for change in import_module(row.module).CHANGES if row.module else ():
+            yield from map(type, (change, *change.undo()))
+
+
+def _kind_of(step_class: type[HostCommandStep]) -> str:
+    return str(step_class.model_fields["kind"].default)
+
+
 @cache
 def step_classes_by_kind(base: type[HostCommandStep]) -> Mapping[str, type[HostCommandStep]]:
     """Return every allowed subclass of ``FaultStep`` or ``UndoStep``, by its name in journals."""
-    named: Iterable[type[HostCommandStep]] = (
-        resolve_name(name) for row in SHIPPED.values() for name in row.steps
-    )
-    classes = (it for it in (*SHARED, *named, *map(type, example_steps())) if issubclass(it, base))
-    return {str(it.model_fields["kind"].default): it for it in classes}
+    return {_kind_of(step): step for step in _step_classes() if issubclass(step, base)}
+
+
+@cache
+def find_step_class(kind: str) -> type[HostCommandStep] | None:
+    """Return the allowed step with this name in journals, if there is one."""
+    return next((step for step in _step_classes() if _kind_of(step) == kind), None)
 
 
 @cache
@@ -70,13 +85,20 @@ def _step_parser(base: type[HostCommandStep]) -> TypeAdapter[Any]:
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 
 
+def _read_step[Step: HostCommandStep](base: type[Step], data: object) -> Step:
+    kind = data.get("kind") if isinstance(data, dict) else getattr(data, "kind", None)
+    step_class = find_step_class(str(kind))
+    if step_class is not None and issubclass(step_class, base):
+        return step_class.model_validate(data)
+    step: Step = _step_parser(base).validate_python(data)  # its error lists the allowed kinds
+    return step
+
+
 def read_undo(data: object) -> UndoStep:
     """Parse an undo action from a journal. Raises ``pydantic.ValidationError``."""
-    action: UndoStep = _step_parser(UndoStep).validate_python(data)
-    return action
+    return _read_step(UndoStep, data)
 
 
 def read_change(data: object) -> FaultStep:
     """Parse a change from a journal. Raises ``pydantic.ValidationError``."""
-    change: FaultStep = _step_parser(FaultStep).validate_python(data)
-    return change
+    return _read_step(FaultStep, data)

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.faults.base import FaultConfirmation, FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
-from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 from blackstart.drills.faults.outlets import PowerOutletState, outlets_of
 from blackstart.drills.faults.power_loss import POLL_S, TIMER_GRACE_S, OutletCutObserver
 from blackstart.drills.faults.reboot_watcher import RebootWatcher, read_boot_or_watch
@@ -20,6 +19,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.switches.base import PowerOutletDriver
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Rejected, TimedOut, Unreachable
+lazy from blackstart.drills.faults.moved_nodes import describe_moved_nodes
 
 PULL_TIMEOUT_S = 300.0
 """Seconds that a person has to pull the plugs."""

@@ -7,10 +7,10 @@ unit file in ``/etc`` overrides it, and MAAS treats a masked unit as an error.
 
 from typing import Literal
 
-from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.steps import Answers, FaultStep, UndoStep
 from blackstart.model.faults.undo import Unit, unit_argument
 from blackstart.model.values.shell import to_shell
+lazy from blackstart.model.faults.network_changes import is_network_unit
 
 LIST_EDITED_UNITS = (
     "shown=$(systemctl show --property=Id,NeedDaemonReload,Transient '*') && "

@@ -3,9 +3,9 @@
 from typing import Literal
 
 from blackstart.model.faults.changes import RestartUnitStep
-from blackstart.model.faults.network_changes import is_network_unit
 from blackstart.model.faults.steps import PATIENCE_S, FaultStep, SimulatedHostProtocol, UndoStep
 from blackstart.model.faults.undo import StartUnitStep, Unit, unit_argument
+lazy from blackstart.model.faults.network_changes import is_network_unit
 
 
 def kill_command(unit: str) -> str:

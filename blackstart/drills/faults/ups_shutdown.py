@@ -21,8 +21,6 @@ from blackstart.drills.faults.base import (
     manual_command,
     poll_until_proven,
 )
-from blackstart.drills.faults.cold_start import manual_power_on_command
-from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 from blackstart.drills.faults.reboot import BootStatus, read_boot
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.sections import ShellScriptFile
@@ -30,6 +28,8 @@ from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError, Refusal, Rejected, TimedOut, Unreachable, scenario_error
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.cold_start import manual_power_on_command
+lazy from blackstart.drills.faults.moved_nodes import explain_moved_target, with_address_baselines
 
 NAME = "ups-shutdown"
 COMMAND = f"sh -s -- {NAME}"

@@ -30,7 +30,7 @@ from blackstart.model.values.ip_addresses import (
     format_addresses,
     same_family_addresses,
 )
-from blackstart.observe.collect.host.subject import derive_fact
+lazy from blackstart.observe.collect.host.subject import derive_fact
 
 
 @dataclass(frozen=True, slots=True)

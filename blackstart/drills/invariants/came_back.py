@@ -9,7 +9,6 @@ from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.results.host_comparison import HostStateDiff
 from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import MonitoringComparison
-from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
@@ -20,10 +19,6 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     RecoveryItemResult,
     assess,
 )
-from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
-from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
-from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
-from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
 from blackstart.observe.hoststate.diagnosing.resolver_losses import (
     DnsRegression,
     describe_symptoms,
@@ -31,10 +26,15 @@ from blackstart.observe.hoststate.diagnosing.resolver_losses import (
     group_symptoms,
 )
 from blackstart.observe.hoststate.fault_window import FaultWindow
-from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
-from blackstart.observe.hoststate.losses.logs import edited_access_files
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.storage.failures import DAMAGED
+lazy from blackstart.model.results.sudo import for_login_of
+lazy from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
+lazy from blackstart.observe.hoststate.diagnosing.lockout import explain_lockout
+lazy from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
+lazy from blackstart.observe.hoststate.diagnosing.onsets import with_onsets
+lazy from blackstart.observe.hoststate.kubernetes.views import cluster_wide_item
+lazy from blackstart.observe.hoststate.losses.logs import edited_access_files
 
 NAME = CAME_BACK
 

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.linux.mounts import SMB_TYPES
 from blackstart.model.outages.subjects import mounts_to_probe, subject
 from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.snapshots.facts import Mount
 from blackstart.model.values.ip_addresses import canonical_address
+lazy from blackstart.linux.mounts import SMB_TYPES
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,6 @@ from datetime import UTC, datetime
 from blackstart.drills.invariants.addresses_stable import AddressesStableInvariant
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.nothing_else_changed import differences_after_drill
-from blackstart.model.network.address_reservations import reservation_fix
 from blackstart.model.network.dhcp_assignments import LostDhcpReservation, lost_addresses
 from blackstart.model.network.moved_nodes import new_address_of
 from blackstart.model.results.fixes import Fix
@@ -20,6 +19,7 @@ from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.snapshots.differences import unexpected_differences
+lazy from blackstart.model.network.address_reservations import reservation_fix
 
 _INVARIANT = AddressesStableInvariant()
 _OF_MACHINE = (ADDRESSES_RETURN, "guests-boot", "hosts-return", EngineVerdictReason.NOT_HEALED)

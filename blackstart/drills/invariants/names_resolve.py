@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
 from blackstart.drills.invariants.recovering import check_recovery_budget, describe_slowest_recovery
-from blackstart.model.network.ipv6_records import compare_records
 from blackstart.model.network.maas_names import (
     lookups_of,
     lost_maas_names,
@@ -26,6 +25,7 @@ from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.model.values.ip_addresses import format_addresses
 from blackstart.model.values.text import join_first
+lazy from blackstart.model.network.ipv6_records import compare_records
 
 MAX_NAMES = 5
 

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.invariants.findings import PerTargetInvariant, TargetFindingCollector
-from blackstart.model.hosts.oom import OOM_KILL, killed_guest
 from blackstart.model.hypervisors.guest_ids import name_of_oom_killed_guest
 from blackstart.model.site.hosting import maas_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import HostFacts
 from blackstart.runtime.redaction import quote_log
+lazy from blackstart.model.hosts.oom import OOM_KILL, killed_guest
 
 
 @dataclass(frozen=True, slots=True)

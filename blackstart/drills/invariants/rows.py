@@ -28,8 +28,8 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.text import join_first
 from blackstart.observe.hoststate.diagnosing.assessment import assess
-from blackstart.observe.hoststate.diagnosing.verdict_rows import question_of_kind
 from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.diagnosing.verdict_rows import question_of_kind
 
 MAX_NAMES = 5
 _NOUNS = {

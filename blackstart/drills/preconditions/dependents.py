@@ -3,14 +3,14 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.fstab import server_in
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxStorageConfig
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.impact import OperationImpact
 from blackstart.model.outages.subjects import mounts_to_probe
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.ip_addresses import canonical_address
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.hosts.fstab import server_in
 
 _REPLICATED = ("ceph", "rbd", "gluster")
 """Parts of the types of mounts and storages that survive the loss of one server."""

@@ -2,12 +2,12 @@
 
 from collections.abc import Mapping
 
-from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 from blackstart.model.outages.impact import OperationImpact
 from blackstart.model.snapshots.cluster import ClusterMember, ClusterMemberHealth
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kinds.declared_group import observe_members
 from blackstart.observe.clusters.rules import join_names
+lazy from blackstart.drills.preconditions.problem import PreconditionProblem, PreconditionSeverity
 
 
 def never_down_problems(

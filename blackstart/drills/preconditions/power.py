@@ -3,16 +3,16 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from blackstart.drills.preconditions.problem import (
+from blackstart.model.hosts.ups_status import ups_queries, without_false_discharge
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.observed import Observed
+lazy from blackstart.drills.preconditions.problem import (
     PreconditionProblem,
     PreconditionSeverity,
     unreadable,
 )
-from blackstart.model.hosts.boot import HostBootFacts
-from blackstart.model.hosts.power import WatchedUps
-from blackstart.model.hosts.ups_status import ups_queries, without_false_discharge
-from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.observed import Observed
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.hosts.power import WatchedUps
 
 _ON_MAINS = frozenset({"OL", "ONLINE"})
 """The status words of NUT and apcupsd that mean "on mains power"."""

@@ -3,11 +3,6 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from blackstart.drills.preconditions.dependents import BlastRadius
-from blackstart.drills.preconditions.problem import (
-    PreconditionProblem,
-    PreconditionSeverity,
-    unreadable,
-)
 from blackstart.model.snapshots.precondition_facts import (
     MIGRATIONS,
     JobInterruptionEffect,
@@ -15,6 +10,11 @@ from blackstart.model.snapshots.precondition_facts import (
     RunningProxmoxTask,
 )
 from blackstart.model.values.observed import Observed
+lazy from blackstart.drills.preconditions.problem import (
+    PreconditionProblem,
+    PreconditionSeverity,
+    unreadable,
+)
 
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 """Open consoles, which the API lists as tasks although no work is going on."""

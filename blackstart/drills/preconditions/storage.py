@@ -6,13 +6,13 @@ a degraded array reboot, because replacing its disk may need a reboot.
 
 from collections.abc import Mapping
 
-from blackstart.drills.preconditions.problem import (
+from blackstart.model.snapshots.precondition_facts import NodeStorage, StorageHealth
+from blackstart.model.values.observed import Observed
+lazy from blackstart.drills.preconditions.problem import (
     PreconditionProblem,
     PreconditionSeverity,
     unreadable,
 )
-from blackstart.model.snapshots.precondition_facts import NodeStorage, StorageHealth
-from blackstart.model.values.observed import Observed
 
 
 def storage_problems(

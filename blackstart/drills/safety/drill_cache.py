@@ -16,8 +16,8 @@ from pydantic import TypeAdapter
 
 from blackstart.drills.safety.journal import FILE_NAME
 from blackstart.errors import JournalError
-from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.shipped import PACKAGE
+lazy from blackstart.runtime.permissions import private_directory, write_private
 
 MIN_DRILLS = 20
 """Fewer drills than this are read directly."""

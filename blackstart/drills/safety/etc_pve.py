@@ -7,10 +7,10 @@ node, and passwords and notes are removed before anything is written.
 import base64
 import io
 import shlex
-import tarfile
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
+lazy import tarfile
 
 from blackstart.drivers.base import CommandRunner, SiteDrivers
 from blackstart.drivers.sections import require_outputs, run, shell_section

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping
 
 from blackstart.drills.safety.guards.alerts import NoCriticalAlertGuard
 from blackstart.drills.safety.guards.base import (
-    IN_MEMORY,
     PermissionRefusalMessage,
     SafetyGuard,
     SafetyGuardApproval,
@@ -52,6 +51,7 @@ from blackstart.drills.safety.guards.redundancy import ClustersSurviveGuard
 from blackstart.drills.safety.guards.rest import HostRestedGuard
 from blackstart.drills.safety.guards.undeclared import UndeclaredGuestsGuard
 from blackstart.drills.safety.guards.witness import PowerOnGuaranteedGuard
+from blackstart.drills.safety.journal import IN_MEMORY
 from blackstart.errors import DriverError, UsageError
 from blackstart.model.site.document import did_you_mean
 

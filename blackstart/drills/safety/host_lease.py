@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 
-from blackstart.drills.safety.deadman import RUNTIME_UNITS, UNITS
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.drivers.timeouts import gather
@@ -23,6 +22,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.printable import printable
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.safety.deadman import RUNTIME_UNITS, UNITS
 
 TIMEOUT_S = paced(15.0)
 SHORT_TIMEOUT_S = paced(3.0)

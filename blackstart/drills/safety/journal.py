@@ -11,15 +11,16 @@ import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from blackstart.drivers.base import Clock
 from blackstart.errors import JournalError
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.runtime.permissions import private_directory, private_file, sync_directory
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drivers.base import Clock
+lazy from blackstart.runtime.permissions import private_directory, private_file, sync_directory
 
 GENESIS = "0" * 64
 FILE_NAME = "journal.jsonl"
@@ -30,12 +31,20 @@ Twin drills set it too, so that versions without twin drills do not count them a
 """
 TWIN_OF = "twin_of"
 """The key in the first entry of a twin drill's journal that names the real site."""
+PLANNED = "fault.planned"
+PUT_BACK = "recover.begin"
+"""The journal step that marks where ``blackstart recover`` took over from a drill."""
 JUDGED = "drill.judged"
 """The step that ends a ``drill.fault`` block. ``drill.end`` follows when its test has ended."""
 CUSTOM_INVARIANTS, BLOCK_AFTER_BOOT = "invariants.custom", "block.after-boot"
 """The steps that name a user's invariants, and say that a user's block missed the outage."""
 REBOOTING, RESUMED = "drill.rebooting", "drill.resumed"
 """The steps between which the machine that runs the drill has rebooted."""
+IN_MEMORY = "the drill is simulated, so nothing real is broken"
+"""The waiver that journals store for a refusal that a simulated drill ignores.
+
+Reports recognise such refusals by this exact value, so it must not change.
+"""
 VERBATIM_FIELDS = {
     "drill.begin": ("site", "inventory", TWIN_OF),
     "fault.planned": ("plan",),
@@ -160,15 +169,20 @@ def read(path: Path) -> ParsedDrillJournal:
 
     Raises ``JournalError`` if a complete line is damaged or the chain is broken.
     """
-    entries: list[DrillJournalEntry] = []
-    prev = GENESIS
     try:
         if path.exists() and not path.is_file():  # reading a pipe would block
             raise JournalError(f"{path} is not a regular file; check what it is, then move it away")
-        lines = path.read_bytes().split(b"\n")
+        content = path.read_bytes()
     except OSError as error:
         raise JournalError(f"cannot read {path}: {error.strerror}; {BY_HAND}") from error
-    tail = lines.pop()
+    return _parse(path, content)
+
+
+@lru_cache(maxsize=4)  # a report derives many facts from one journal
+def _parse(path: Path, content: bytes) -> ParsedDrillJournal:
+    entries: list[DrillJournalEntry] = []
+    prev = GENESIS
+    *lines, tail = content.split(b"\n")
     for number, line in enumerate(lines, start=1):
         entry = _parse_entry(line, prev)
         if entry is None:

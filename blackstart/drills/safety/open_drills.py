@@ -26,8 +26,8 @@ from blackstart.drills.safety.state_directory import (
 )
 from blackstart.errors import JournalError, UsageError
 from blackstart.runtime.invocation import blackstart_command
-from blackstart.runtime.permissions import sudo_caller
 from blackstart.runtime.redaction import mask
+lazy from blackstart.runtime.permissions import sudo_caller
 
 SUFFIX = ".open"
 CHECKPOINT = "checkpoint.json"

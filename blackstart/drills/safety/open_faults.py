@@ -16,8 +16,14 @@ from pydantic import ValidationError
 
 from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
-from blackstart.drills.safety.journal import BY_HAND, FILE_NAME, ParsedDrillJournal, journals, read
-from blackstart.drills.safety.open_canaries import open_canaries_in
+from blackstart.drills.safety.journal import (
+    BY_HAND,
+    FILE_NAME,
+    PLANNED,
+    ParsedDrillJournal,
+    journals,
+    read,
+)
 from blackstart.drills.safety.open_drills import (
     read_open_drills,
     sites_with_open_drills,
@@ -25,13 +31,11 @@ from blackstart.drills.safety.open_drills import (
 )
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults
+lazy from blackstart.drills.safety.open_canaries import open_canaries_in
 
-PLANNED = "fault.planned"
 CLOSED = "fault.closed"
 REOPENED = "fault.reopened"
 """The journal step that replaces the plan of a fault which has left DHCP down, and opens it."""
-PUT_BACK = "recover.begin"
-"""The journal step that marks where ``blackstart recover`` took over from a drill."""
 
 
 @dataclass(frozen=True, slots=True)

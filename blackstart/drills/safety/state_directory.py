@@ -9,13 +9,13 @@ import errno
 import os
 import socket
 import stat
-import tempfile
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
+lazy import tempfile
 
 from blackstart.errors import UsageError
-from blackstart.runtime.permissions import (
+lazy from blackstart.runtime.permissions import (
     chown_to_sudo_caller,
     sync_directory,
     user_name,

@@ -19,17 +19,17 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path, PurePosixPath
 
-from paramiko import Channel
+lazy from paramiko import Channel
 
 from blackstart.drills.safety.open_canaries import CanaryLocation
 from blackstart.drills.workloads.definitions import CallSchedule, WriteWorkload
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.connection_groups import separate_connections
-from blackstart.drivers.ssh.exchange import CONNECTION_ERRORS
 from blackstart.errors import DriverError, Rejected, Unreachable
-from blackstart.linux.canaries import CANARY_PREFIX
-from blackstart.linux.mounts import MountInfoEntry, parse_mountinfo
 from blackstart.pace import paced, timeout_factor
+lazy from blackstart.drivers.ssh.exchange import CONNECTION_ERRORS
+lazy from blackstart.linux.canaries import CANARY_PREFIX
+lazy from blackstart.linux.mounts import MountInfoEntry, parse_mountinfo
 
 MAX_FILES = 5000
 """The size limit: with the file that later writes reuse, about 20 MiB."""

@@ -6,17 +6,7 @@ import uuid
 from collections.abc import Sequence
 from math import inf
 
-from blackstart.drills.workloads.calls import CallLoop
 from blackstart.drills.workloads.definitions import CallSchedule, Workload, WriteWorkload
-from blackstart.drills.workloads.judge import (
-    Acknowledgement,
-    FaultWindow,
-    Outcome,
-    judge_data,
-    judge_outage,
-    judge_recovery,
-    outage_bounds,
-)
 from blackstart.drivers.base import Clock
 from blackstart.drivers.time import wait_for
 from blackstart.errors import Rejected
@@ -25,6 +15,16 @@ from blackstart.model.results import workloads as results
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import DataLoss, WorkloadResult
 from blackstart.pace import paced
+lazy from blackstart.drills.workloads.calls import CallLoop
+lazy from blackstart.drills.workloads.judge import (
+    Acknowledgement,
+    FaultWindow,
+    Outcome,
+    judge_data,
+    judge_outage,
+    judge_recovery,
+    outage_bounds,
+)
 
 POLL_S = 0.1
 ATTEMPTS = 3

@@ -18,13 +18,13 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from ipaddress import IPv4Address
 
-from blackstart.drivers.dhcp.options import REQUESTED_OPTIONS, parse_network_options
 from blackstart.drivers.timeouts import call_with_timeout
 from blackstart.errors import Rejected, TimedOut, UsageError
 from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 from blackstart.model.network.dhcp_offer import DhcpOffer, DhcpOfferOptions
 from blackstart.model.values.observed import Observed
 from blackstart.pace import paced
+lazy from blackstart.drivers.dhcp.options import REQUESTED_OPTIONS, parse_network_options
 
 # --- Encoding and decoding of DHCP messages (RFC 2131, options of RFC 2132)
 #

@@ -8,7 +8,7 @@ from typing import ClassVar
 from blackstart.drivers.base import BackOn, PowerControl, PowerState
 from blackstart.errors import NotOffered, Rejected
 from blackstart.model.site.sections import InventorySection
-from blackstart.model.snapshots.readiness import PowerOnSetting
+lazy from blackstart.model.snapshots.readiness import PowerOnSetting
 
 CYCLE_S = 20.0
 """Seconds without power in a power cut. A power supply must drain before firmware sees a loss."""

@@ -5,7 +5,6 @@ from typing import Literal
 
 from pydantic import Field
 
-from blackstart.model.faults.network_changes import changes_network, is_network_unit
 from blackstart.model.faults.steps import FaultStep, UndoStep
 from blackstart.model.faults.undo import (
     RunCustomUndoStep,
@@ -16,6 +15,7 @@ from blackstart.model.faults.undo import (
 )
 from blackstart.model.hypervisors.guest_tools import GuestId, Tool, find_tool
 from blackstart.model.site.sections import Mac, ShellLine
+lazy from blackstart.model.faults.network_changes import changes_network, is_network_unit
 
 
 class StopUnitStep(FaultStep):

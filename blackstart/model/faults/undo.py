@@ -12,7 +12,7 @@ from pydantic import Field
 from blackstart.model.faults.steps import PATIENCE_S, LeftoverCheck, UndoStep
 from blackstart.model.hypervisors.guest_tools import GuestCliTool, GuestId, Tool, find_tool
 from blackstart.model.site.sections import Mac, ShellLine
-from blackstart.model.values.shell import to_shell
+lazy from blackstart.model.values.shell import to_shell
 
 __all__ = ["PATIENCE_S", "UndoStep"]
 

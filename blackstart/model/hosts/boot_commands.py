@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable, Mapping
 
-from blackstart.model.hosts.units import LoadedSystemdUnit
 from blackstart.model.results.cause import FindingRootCause, needs_root_cause
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.hosts.units import LoadedSystemdUnit
 
 
 class BootCommand(Record):

@@ -8,7 +8,7 @@ import re
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
-from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mounts, unescape
+lazy from blackstart.linux.mounts import PROTOCOL_OF_TYPE, option_values, parse_mounts, unescape
 
 READ_TABLE = "cat /proc/self/mounts && { grep -E '^device |lease_time=' /proc/self/mountstats; :; }"
 DEFAULT_LEASE_S = 90.0

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Sequence
 
-from blackstart.model.hosts.storage import MultiDiskPool, RaidArray
 from blackstart.runtime.redaction import mask_and_shorten
+lazy from blackstart.model.hosts.storage import MultiDiskPool, RaidArray
 
 SYNOLOGY = "system: Synology"
 """The line that follows the arrays of a Synology NAS."""

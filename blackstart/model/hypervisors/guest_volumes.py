@@ -8,8 +8,8 @@ from ast import literal_eval
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-from blackstart.linux.mounts import unescape
 from blackstart.model.values.observed import Record
+lazy from blackstart.linux.mounts import unescape
 
 _DRIVE = re.compile(r"(ide|sata|scsi|virtio|efidisk|tpmstate|rootfs|mp)[0-9]*")
 _DISK = re.compile(r"(ide|sata|scsi|virtio)[0-9]+")

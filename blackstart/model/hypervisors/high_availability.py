@@ -6,13 +6,13 @@ Checks and guards share these rules.
 from collections.abc import Collection, Mapping
 from typing import Literal
 
-from blackstart.model.repairs.proxmox import migrate_ha_guest
 from blackstart.model.results.fixes import chain
 from blackstart.model.snapshots.precondition_facts import (
     MOVES_NO_GUEST,
     HaManagedGuest,
     HaManagerState,
 )
+lazy from blackstart.model.repairs.proxmox import migrate_ha_guest
 
 Stop = Literal["reboot", "power-off", "crash"]
 STAYS = frozenset({"stopped", "disabled", "ignored", "error"})

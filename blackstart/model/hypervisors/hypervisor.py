@@ -12,7 +12,7 @@ from typing import Annotated, Literal, Protocol
 
 from pydantic import AfterValidator, Field
 
-from blackstart.model.values.shell import to_shell
+lazy from blackstart.model.values.shell import to_shell
 
 Api = Literal["proxmox", "libvirt", "incus"]
 SOCKET_PATH = r"(/[A-Za-z0-9_][A-Za-z0-9._-]*)+"

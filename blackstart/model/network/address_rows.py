@@ -30,10 +30,8 @@ from blackstart.model.network.address_cells import (
     reservation_cells,
     unread_cell,
 )
-from blackstart.model.network.address_reservations import reservation_fix
 from blackstart.model.network.dhcp_facts import DhcpAddressRange, DhcpFacts
 from blackstart.model.network.maas_facts import DnsRecord, MaasFacts, MaasIpReservation
-from blackstart.model.network.node_address_rows import node_address_book_row
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Guest, Inventory
 from blackstart.model.snapshots.facts import SiteFacts
@@ -44,6 +42,8 @@ from blackstart.model.values.observed import (
     propagate_unknown,
     unknown_record,
 )
+lazy from blackstart.model.network.address_reservations import reservation_fix
+lazy from blackstart.model.network.node_address_rows import node_address_book_row
 
 __all__ = [
     "NOT_READ",

@@ -7,9 +7,9 @@ from typing import NamedTuple, Protocol
 from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.site.placement import with_placement
-from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.ip_addresses import endpoint_parts
+lazy from blackstart.model.site.placement import with_placement
+lazy from blackstart.model.snapshots.facts import SiteFacts
 
 
 class DisruptiveOperation(Protocol):

@@ -6,9 +6,9 @@ only a warning. If a slow reboot delayed it, it is part of that reboot's failure
 
 from typing import Literal
 
-from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.outages.reboot_times import RebootTimes
 
 STEP = "services.timed"
 """The journal entry that holds a drill's ``HostOutages``."""

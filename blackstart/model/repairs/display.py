@@ -1,8 +1,8 @@
 """Format a suggestion for display. Every view uses these, so no ``fix:`` lacks its assumption."""
 
-from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
 from blackstart.model.results.fix_text import changing_commands
 from blackstart.model.results.fixes import FIX, for_pasting, label_of, with_condition
+lazy from blackstart.model.repairs.catalogue import assumptions_of, undo_steps_of
 
 ASSUMES = "assumes"
 DEFAULT_ASSUMPTION = "What this command changes was not set up on purpose."

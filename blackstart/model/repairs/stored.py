@@ -7,10 +7,10 @@ data, of which some guessed what the owner meant.
 import re
 from typing import Any
 
-from blackstart.model.repairs.units import is_ordinary
 from blackstart.model.results.fix_record import FIX_DATA, dump_fix_data
 from blackstart.model.results.fix_text import changing_commands
 from blackstart.model.results.fixes import INSPECT, Fix, split_fix
+lazy from blackstart.model.repairs.units import is_ordinary
 
 WITHDRAWN = "an earlier version suggested an untested command here, which was withdrawn"
 RETIRED = "an earlier version suggested a command here that can do harm; run verify again"

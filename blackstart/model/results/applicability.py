@@ -12,7 +12,7 @@ from blackstart.model.results.cause import SSH_FAILED
 from blackstart.model.results.finding import Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.site.without_ssh import (
+lazy from blackstart.model.site.without_ssh import (
     BY_CLIENTS,
     is_nas_without_login,
     ssh_none_cause,

@@ -6,7 +6,7 @@ from pydantic import Field, SerializerFunctionWrapHandler, model_serializer
 
 from blackstart.model.results.questions import PriorFailure, UnrecoveredItem, VerdictCategory
 from blackstart.model.values.observed import Record
-from blackstart.model.values.text import join_with_and
+lazy from blackstart.model.values.text import join_with_and
 
 _PLURALS = {"directory": "directories", "address": "addresses"}
 _ORDER = ("guest", "unit", "port", "container", "workload", "mount", "address", "route", "answer")

@@ -21,19 +21,19 @@ from pydantic import (
     model_validator,
 )
 
-from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import NO_QUORUM, FindingRootCause
 from blackstart.model.results.fix_record import RecordWithFix, dump_fix_data, with_loaded_fix
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance, Inventory
-from blackstart.model.site.without_ssh import (
+from blackstart.model.values.observed import Record
+from blackstart.runtime.redaction import mask
+lazy from blackstart.model.outages.impact import scope_of
+lazy from blackstart.model.outages.operation import PlannedOperation
+lazy from blackstart.model.site.without_ssh import (
     appliances,
     optional_nodes,
     ssh_none_cause,
 )
-from blackstart.model.values.observed import Record
-from blackstart.runtime.redaction import mask
 
 OPEN_FAULT = "no_fault_is_open"
 """The check that fails while a drill's fault is not reverted. It cannot be accepted."""

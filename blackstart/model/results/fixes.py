@@ -10,8 +10,8 @@ from enum import StrEnum
 from typing import Any
 
 from blackstart.model.results import fix_text
-from blackstart.model.results.fix_conditions import SETTING_CONDITIONS, condition_of
 from blackstart.model.results.fix_text import split_comment
+lazy from blackstart.model.results.fix_conditions import SETTING_CONDITIONS, condition_of
 
 FIX, INSPECT = "fix", "inspect"
 COMMENT = fix_text.COMMENT

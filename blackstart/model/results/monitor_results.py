@@ -2,7 +2,7 @@
 
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.values.observed import Record
-from blackstart.model.values.text import join_first
+lazy from blackstart.model.values.text import join_first
 
 STEP = "monitors.compared"
 INVARIANT, CHECK = "monitors-agree", "monitors_agree"

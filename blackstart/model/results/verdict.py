@@ -10,8 +10,8 @@ from operator import not_
 
 from pydantic import Field
 
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.fix_record import RecordWithFix
+lazy from blackstart.model.repairs.display import append_fix
 
 DRILL_FORMAT = 4
 """The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,

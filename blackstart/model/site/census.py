@@ -11,7 +11,6 @@ from ipaddress import ip_address
 from itertools import chain, count
 from typing import Any
 
-from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.hypervisors.guest_tools import Api, Kind
 from blackstart.model.hypervisors.libvirt_guests import LibvirtUri
@@ -22,6 +21,7 @@ from blackstart.model.site.placement import with_placement
 from blackstart.model.site.without_ssh import node_names_and_address
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import Record, cache_last_call
+lazy from blackstart.linux.mounts import PROTOCOL_OF_TYPE
 
 NO_ADDRESS = ip_address(0)
 NO_MAC = "00:00:00:00:00:00"

@@ -20,8 +20,8 @@ from blackstart.model.site.document import (
     section,
     text,
 )
-from blackstart.model.site.hosting import consents_for_pods, nas_hosts_without_mounts
 from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.site.hosting import consents_for_pods, nas_hosts_without_mounts
 
 _ONE: Mapping[Kind, str] = {"nodes": "node", "guests": "guest"}
 _EXCLUDE_UNITS = "exclude_units"

@@ -14,8 +14,8 @@ from blackstart.model.site.document import (
     section,
     text,
 )
-from blackstart.model.snapshots.k3s_facts import KUBERNETES
 lazy from blackstart.model.snapshots.facts import SiteFacts
+lazy from blackstart.model.snapshots.k3s_facts import KUBERNETES
 
 OFFLINE_PREFIX = "offline/"
 """The start of a path that applies only while a host has no internet."""

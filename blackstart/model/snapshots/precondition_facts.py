@@ -11,9 +11,9 @@ from pathlib import PurePath
 
 from pydantic import Field
 
-from blackstart.model.repairs.proxmox import clear_ha_error
 from blackstart.model.snapshots.facts import Observed, Record
 from blackstart.model.values.ip_addresses import Ip
+lazy from blackstart.model.repairs.proxmox import clear_ha_error
 
 MIGRATIONS = frozenset({"qmigrate", "vzmigrate"})
 """The kinds of task that move a guest to another node."""

@@ -4,8 +4,8 @@ import shlex
 from dataclasses import dataclass, field
 
 from blackstart.drivers.sections import ShellScriptFile
-from blackstart.linux.cgroups import CgroupOwner, locate
 from blackstart.model.faults.service_target import service_key
+lazy from blackstart.linux.cgroups import CgroupOwner, locate
 
 FUNCTIONS = ShellScriptFile(__file__)("functions")
 """Defines the shell functions whose lines ``ServerScriptOutput`` reads."""

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
-from blackstart.linux.cgroups import GUEST, locate
 from blackstart.model.snapshots.cluster import MachineClusterReport
+lazy from blackstart.linux.cgroups import GUEST, locate
 
 SENTINEL = "Sentinel"
 """It is detected too, although it is judged, because it promotes the standbys on other hosts."""

@@ -10,13 +10,13 @@ from typing import Literal, NamedTuple
 from pydantic import Field
 
 from blackstart.model.repairs.catalogue import kinds_of
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.coverage import count_items
 from blackstart.model.results.fix_record import RecordWithFix
 from blackstart.model.results.fixes import Fix, is_repair
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.model.values.text import join_first, join_with_and
+lazy from blackstart.model.repairs.display import append_fix
 
 NAMED = 8
 """The maximum number of names in one line of the summary."""

@@ -8,7 +8,6 @@ from typing import Any
 
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.network.address_map import address_map
-from blackstart.model.repairs.containers import control_containers
 from blackstart.model.results.fixes import Fix
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import (
@@ -20,6 +19,7 @@ from blackstart.observe.hoststate.changes import (
 from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
+lazy from blackstart.model.repairs.containers import control_containers
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,6 @@ from itertools import pairwise
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.startup.clients import MachineWithState, find_clients
-from blackstart.observe.hoststate.startup.dependencies import port_owners
 from blackstart.observe.monitors.model import (
     Alert,
     MonitorCheck,
@@ -16,6 +14,8 @@ from blackstart.observe.monitors.model import (
     MonitorSnapshot,
     path_of,
 )
+lazy from blackstart.observe.hoststate.startup.clients import MachineWithState, find_clients
+lazy from blackstart.observe.hoststate.startup.dependencies import port_owners
 
 STEADY_SAMPLES = 4
 _WATCHERS = re.compile("prometheus|blackbox|kuma")

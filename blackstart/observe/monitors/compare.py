@@ -11,7 +11,6 @@ from blackstart.model.site.inventory import Tolerance
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.model.values.durations import format_duration_compact as duration
 from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparing.tolerances import find_tolerance
 from blackstart.observe.monitors.baseline import (
     HealthyMonitorTarget,
     MonitoringBaseline,
@@ -25,6 +24,7 @@ from blackstart.observe.monitors.model import (
     MonitorSnapshot,
     path_of,
 )
+lazy from blackstart.observe.hoststate.comparing.tolerances import find_tolerance
 
 UNTIMED_WAIT_S = 70.0
 """How long a server without timestamps is watched at least; its default interval is 60 s."""

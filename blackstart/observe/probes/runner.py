@@ -33,8 +33,8 @@ from blackstart.observe.probes.base import (
     ProbeResult,
     ProbeSendError,
 )
-from blackstart.observe.probes.icmp import IcmpProbe
 from blackstart.pace import paced
+lazy from blackstart.observe.probes.icmp import IcmpProbe
 
 OWN_BOUND_S = paced(1.0)
 """The seconds by which a probe may overrun its own timeout before it counts as broken."""

@@ -12,7 +12,8 @@ from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.services import names
-from blackstart.observe.services.effects import (
+from blackstart.observe.services.model import NAME_PREFIXES, HostService, HostServices, key_of
+lazy from blackstart.observe.services.effects import (
     JOB,
     REMOVED,
     stopped_as_unneeded,
@@ -20,8 +21,7 @@ from blackstart.observe.services.effects import (
     taken_along,
     why_not_restorable,
 )
-from blackstart.observe.services.model import NAME_PREFIXES, HostService, HostServices, key_of
-from blackstart.observe.services.protected import (
+lazy from blackstart.observe.services.protected import (
     holds_containers,
     is_database,
     protected_class,

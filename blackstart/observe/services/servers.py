@@ -11,14 +11,14 @@ from ipaddress import ip_address
 
 from blackstart.drivers.base import CommandRunner
 from blackstart.errors import Rejected
-from blackstart.linux import cgroups
 from blackstart.model.faults.service_target import ServerProtocol, ServiceTarget, service_label
-from blackstart.model.firewall.nat import possible_destinations
-from blackstart.model.firewall.rules import Address, FirewallPacket
 from blackstart.observe.services import names
-from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.pods import PodContainer, read_pod_container
-from blackstart.observe.services.sockets import (
+lazy from blackstart.linux import cgroups
+lazy from blackstart.model.firewall.nat import possible_destinations
+lazy from blackstart.model.firewall.rules import Address, FirewallPacket
+lazy from blackstart.observe.services.collect import read_services
+lazy from blackstart.observe.services.sockets import (
     HOST_NAMESPACE,
     InterfaceAddress,
     UdpListener,

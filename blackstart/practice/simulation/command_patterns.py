@@ -13,13 +13,7 @@ from functools import cache
 
 from pydantic import ValidationError
 
-from blackstart.copies.rehearsal.file_restore import (
-    FileRestoreFault,
-    restore_files,
-    verification_commands,
-)
 from blackstart.drills.faults.steps import example_steps, simulated_answers
-from blackstart.drills.faults.units import unit_state_command as units_question
 from blackstart.model.faults.changes import (
     RestartUnitStep,
     RunCustomCommandStep,
@@ -40,6 +34,12 @@ from blackstart.model.hosts.mount_probe import mount_probe_command
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.hypervisors.guest_tools import GuestId, Tool, find_tool
 from blackstart.model.site.inventory import Inventory
+lazy from blackstart.copies.rehearsal.file_restore import (
+    FileRestoreFault,
+    restore_files,
+    verification_commands,
+)
+lazy from blackstart.drills.faults.units import unit_state_command as units_question
 
 UNIT, PATH, VMID = "unit-5137.service", "/sample/7351", 735173517
 Samples = Mapping[str, tuple[str, str]]

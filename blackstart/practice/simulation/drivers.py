@@ -10,8 +10,6 @@ from functools import partial
 from pathlib import Path
 
 from blackstart.drivers.base import BackOn, CommandResult, PowerState, SiteDrivers
-from blackstart.drivers.null_drivers import WHY, NullClusterReader
-from blackstart.drivers.power import PowerDriverSelector
 from blackstart.errors import Rejected, Unreachable
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.model.faults.undo import UndoStep
@@ -40,7 +38,6 @@ from blackstart.practice.simulation.snapshot import (
     snapshot,
     unavailable,
 )
-from blackstart.practice.simulation.switches import SimulatedOutletDriver
 from blackstart.practice.simulation.ups import SimulatedUps
 from blackstart.practice.simulation.world import (
     TICK_S,
@@ -48,6 +45,9 @@ from blackstart.practice.simulation.world import (
     SimulatedClock,
     SimulatedSiteState,
 )
+lazy from blackstart.drivers.null_drivers import WHY, NullClusterReader
+lazy from blackstart.drivers.power import PowerDriverSelector
+lazy from blackstart.practice.simulation.switches import SimulatedOutletDriver
 
 NOT_SIMULATED = "cannot be simulated"
 

@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from blackstart.drills.faults.memory_fill import CHUNK_MIB, FillMemoryStep
-from blackstart.drills.faults.unit_hold import AllowUnitStartStep
 from blackstart.model.faults.steps import Export, FaultStep, UndoStep
 from blackstart.model.site.inventory import Inventory
 from blackstart.practice.simulation.clock import SimulatedClock
+lazy from blackstart.drills.faults.unit_hold import AllowUnitStartStep
 
 RETURNS_S = 2.0
 """Seconds until a unit that was restarted is active again."""

@@ -1,9 +1,9 @@
 """Simulate the commands that only faults on a node without guests send."""
 
-from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
-from blackstart.drills.faults.containers_lost import BOOT_JOBS
 from blackstart.drivers.base import CommandResult
 from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
+lazy from blackstart.drills.faults.containers_lost import BOOT_JOBS
 
 
 def run_plain_host_command(world: SimulatedSiteState, name: str, line: str) -> CommandResult | None:

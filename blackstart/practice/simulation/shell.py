@@ -25,8 +25,7 @@ from blackstart.drills.faults.memory_readings import (
     SSHD,
 )
 from blackstart.drills.faults.reboot import BOOTED, LOOK
-from blackstart.drills.faults.steps import step_classes_by_kind
-from blackstart.drills.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
+from blackstart.drills.faults.steps import find_step_class
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import DriverError
 from blackstart.model.faults.deadman import FIRED
@@ -48,7 +47,6 @@ from blackstart.model.hypervisors.guest_ids import (
 )
 from blackstart.model.outages.share_clients import ASSUMED_POD_MOUNT, assumed_pod_server
 from blackstart.observe.collect.dhcp_clients import READ_CLIENT_LOG, READ_MAAS_BACKENDS
-from blackstart.practice.simulation import compose
 from blackstart.practice.simulation.command_patterns import (
     Meaning,
     find_simulated_answer,
@@ -63,10 +61,12 @@ from blackstart.practice.simulation.command_patterns import (
 )
 from blackstart.practice.simulation.host import SimulatedHost
 from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
-from blackstart.practice.simulation.oom import run_oom_command
-from blackstart.practice.simulation.plain_hosts import run_plain_host_command
 from blackstart.practice.simulation.world import SERVING, WATCHED_S, SimulatedSiteState
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
+lazy from blackstart.practice.simulation import compose
+lazy from blackstart.practice.simulation.oom import run_oom_command
+lazy from blackstart.practice.simulation.plain_hosts import run_plain_host_command
 
 RESTORED_AFTER_S = 20.0
 OK = CommandResult(0, "", "")
@@ -344,7 +344,8 @@ class SimulatedShell:
         """Call ``carry_out``, unless the world file makes this step's command fail or a no-op."""
         if role != "command":
             return carry_out()
-        lies, is_change = self.world.lies, kind in step_classes_by_kind(FaultStep)
+        lies = self.world.lies
+        is_change = issubclass(find_step_class(kind) or UndoStep, FaultStep)
         if not is_change and lies.undo_fails.get(kind, 0) > 0:
             lies.undo_fails[kind] -= 1
             return CommandResult(1, "", "Device or resource busy")

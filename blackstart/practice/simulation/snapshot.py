@@ -7,17 +7,9 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 from blackstart.drivers.base import Clock
-from blackstart.drivers.null_drivers import WHY
 from blackstart.errors import Unreachable
-from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hosts.mount_probe import MountState
 from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
-from blackstart.model.hosts.power import (
-    HostPowerConfig,
-    ShutdownHook,
-    UpsSoftwareConfig,
-    WatchedUps,
-)
 from blackstart.model.hypervisors.guest_ids import (
     guest_id_and_tool,
     has_queryable_hypervisor,
@@ -67,10 +59,18 @@ from blackstart.model.snapshots.precondition_facts import (
     RunningProxmoxTask,
     StorageHealth,
 )
-from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.ip_addresses import bracket_ipv6
 from blackstart.practice.simulation.leases import LEASE_S, SERVER
 from blackstart.practice.simulation.world import SimulatedSiteState
+lazy from blackstart.drivers.null_drivers import WHY
+lazy from blackstart.model.hosts.boot import FstabLine, HostBootFacts
+lazy from blackstart.model.hosts.power import (
+    HostPowerConfig,
+    ShutdownHook,
+    UpsSoftwareConfig,
+    WatchedUps,
+)
+lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 
 # --- What guards query. The site is idle and healthy unless a test says otherwise.
 

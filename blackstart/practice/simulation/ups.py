@@ -11,9 +11,9 @@ from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSeq
 from blackstart.model.outages.power_history import PowerStateChange
 from blackstart.practice.simulation.snapshot import host_boot_facts, observed
 from blackstart.practice.simulation.world import TICK_S, SimulatedSiteState
-from blackstart.predict.power.setup import build_power_setup
-from blackstart.predict.power.simulate import play
-from blackstart.predict.power.topology import PoweredMachine, PowerSetup
+lazy from blackstart.predict.power.setup import build_power_setup
+lazy from blackstart.predict.power.simulate import play
+lazy from blackstart.predict.power.topology import PoweredMachine, PowerSetup
 
 
 @dataclass

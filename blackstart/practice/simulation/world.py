@@ -12,7 +12,6 @@ from typing import Protocol
 from urllib.parse import urlsplit
 
 from blackstart.drills.faults.internet.steps import CutGuestInternetStep, CutHostInternetStep
-from blackstart.drills.safety.deadman import TICK_S as LOOKS_EVERY_S
 from blackstart.drivers.base import CommandResult
 from blackstart.model.faults.practice_ups import PowerSequenceProgress
 from blackstart.model.faults.undo import UndoStep
@@ -37,6 +36,7 @@ from blackstart.practice.simulation.imports import (
     SimulatedImageImport,
 )
 from blackstart.practice.simulation.leases import CLIENT, SERVER, SimulatedDhcpLeases
+lazy from blackstart.drills.safety.deadman import TICK_S as LOOKS_EVERY_S
 
 __all__ = [
     "TICK_S",

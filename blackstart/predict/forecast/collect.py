@@ -20,15 +20,15 @@ from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.model.values.observed import Observed, unknown_fact
 from blackstart.pace import paced
 from blackstart.predict.forecast.blockers import blocked_guests, with_blocked_guests
-from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups
 from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import ForecastOperation, PastDrill
 from blackstart.predict.forecast.past_boots import PastBoots
 from blackstart.predict.forecast.predict import ForecastInputs, forecast
-from blackstart.predict.forecast.read_boots import past_boots
 from blackstart.predict.graph.build import boot_graph
 from blackstart.predict.graph.builder import BootGraphInputs
 from blackstart.runtime.redaction import mask
+lazy from blackstart.predict.forecast.critical_path import longest_chain, suggest_speedups
+lazy from blackstart.predict.forecast.read_boots import past_boots
 
 READ_S = paced(20.0)
 """The timeout for reading the journals of all hosts."""

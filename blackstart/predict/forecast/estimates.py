@@ -13,7 +13,6 @@ from blackstart.model.outages.boot_graph import BootComponent, BootGraph, BootGr
 from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import SiteFacts
-from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 from blackstart.predict.forecast.intervals import (
     DurationSample,
     LogDurationVariance,
@@ -46,6 +45,7 @@ from blackstart.predict.forecast.timing import (
     AffectedComponents,
     BootGraphIndex,
 )
+lazy from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 
 RETURNS = LogDurationVariance(variance=0.1**2, uncertainty=1.4, offset_s=5.0)
 DEPARTURES = LogDurationVariance(variance=0.2**2, uncertainty=0.7, offset_s=5.0)

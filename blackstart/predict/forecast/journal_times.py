@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from functools import cache
 from statistics import median
 
-from blackstart.model.hosts.units import mount_unit
 from blackstart.model.outages.boot_graph import BootComponent, BootGraphPartKind
 from blackstart.predict.forecast.intervals import DurationSample
 from blackstart.predict.forecast.past_boots import BootTimings, PastBoots, boots_with_host
 from blackstart.predict.forecast.timing import STOP, BootGraphIndex
+lazy from blackstart.model.hosts.units import mount_unit
 
 GAP = "gap/"
 """Key prefix for a node: the time from the end of its shutdown until its kernel starts."""

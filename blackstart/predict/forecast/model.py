@@ -6,8 +6,8 @@ services that were compared on that host. ``predict.py`` calculates the forecast
 
 from collections.abc import Mapping
 from enum import StrEnum
-from statistics import median
 from typing import Literal
+lazy from statistics import median
 
 from pydantic import Field
 

@@ -15,7 +15,6 @@ from blackstart.model.outages.operation import COLD_START, REBOOT, UPGRADE
 from blackstart.model.outages.service_outages import SERVICES
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
-from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
 from blackstart.predict.forecast.estimates import (
     NOTHING,
     ForecastInputs,
@@ -43,7 +42,8 @@ from blackstart.predict.forecast.timing import (
     Settings,
     Walk,
 )
-from blackstart.predict.upgrades.order import upgrade_order
+lazy from blackstart.predict.forecast.drill_times import AdjustedDrillTimes
+lazy from blackstart.predict.upgrades.order import upgrade_order
 
 __all__ = ["ForecastCalculation", "ForecastInputs", "calculations", "forecast"]  # noqa: F822 - see renamed.txt
 

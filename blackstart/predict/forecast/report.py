@@ -3,8 +3,6 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from blackstart.model.values.durations import format_duration, format_duration_compact
-from blackstart.model.values.text import join_first
-from blackstart.predict.forecast.expectation import ExplainedForecast
 from blackstart.predict.forecast.model import (
     Forecast,
     ForecastBasis,
@@ -14,6 +12,8 @@ from blackstart.predict.forecast.model import (
     ScoredRecoveryForecast,
     SpeedupSuggestion,
 )
+lazy from blackstart.model.values.text import join_first
+lazy from blackstart.predict.forecast.expectation import ExplainedForecast
 
 FEW = 3
 """How many recovery times are shown without ``--all``."""

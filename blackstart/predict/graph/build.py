@@ -10,7 +10,7 @@ from blackstart.model.values.ip_addresses import endpoint_parts
 from blackstart.predict.graph.builder import BootGraphBuilder, BootGraphInputs, part_id
 from blackstart.predict.graph.guests import add_guests, dhcp_servers
 from blackstart.predict.graph.hosts import add_hosts, find_machine_at
-from blackstart.predict.graph.observed import ObservedServices, add_observed_services
+lazy from blackstart.predict.graph.observed import ObservedServices, add_observed_services
 
 # --- Services: DNS, DHCP, Compose projects and declared services.
 

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 from blackstart.model.hypervisors.proxmox_facts import ProxmoxFacts, ProxmoxStorageConfig
 from blackstart.model.network.address_map import AddressEvidenceKind, address_map
 from blackstart.model.outages.boot_graph import (
@@ -24,6 +23,7 @@ from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.model.values.observed import Observed, propagate_unknown
 from blackstart.observe.clusters.kinds.etcd import k3s_cluster
+lazy from blackstart.model.hosts.boot import FstabLine, HostBootFacts
 
 # --- Inputs.
 
@@ -41,6 +41,11 @@ class HostNameResolution:
     resolvers: Observed[tuple[str, ...]]
 
 
+# A dataclass evaluates its annotations. These aliases keep the imports lazy.
+type _Fstab = Observed[tuple[FstabLine, ...]]
+type _Storages = Observed[tuple[ProxmoxStorageConfig, ...]]
+
+
 @dataclass(frozen=True, slots=True)
 class BootGraphInputs:
     """Everything that the graph is built from; missing facts become unknown parts.
@@ -50,9 +55,9 @@ class BootGraphInputs:
 
     inventory: Inventory
     facts: SiteFacts
-    fstab: Mapping[str, Observed[tuple[FstabLine, ...]]]
+    fstab: Mapping[str, _Fstab]
     names: Mapping[str, HostNameResolution]
-    stores: Observed[tuple[ProxmoxStorageConfig, ...]]
+    stores: _Storages
     high_availability: Observed[HaManagerState] | None = None
 
 

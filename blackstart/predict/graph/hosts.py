@@ -4,8 +4,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from blackstart.model.hosts import fstab
-from blackstart.model.hosts.boot import FstabLine
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.network.address_map import address_map
 from blackstart.model.outages.boot_graph import (
@@ -19,7 +17,9 @@ from blackstart.model.site.inventory import Inventory, NfsMount
 from blackstart.model.site.without_ssh import appliances, is_nas_without_login
 from blackstart.observe.clusters.kinds.proxmox import cluster_from_api
 from blackstart.predict.graph.builder import NOT_READ, BootGraphBuilder, part_id
-from blackstart.predict.graph.spec import (
+lazy from blackstart.model.hosts import fstab
+lazy from blackstart.model.hosts.boot import FstabLine
+lazy from blackstart.predict.graph.spec import (
     format_fstab_entry,
     is_mounted_at_boot,
     mount_point_holding,

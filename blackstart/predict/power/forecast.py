@@ -8,11 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-from blackstart.model.hosts.boot import HostBootFacts
 from blackstart.model.outages.power_history import PowerFailureCause, describe_power_history
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Observed, Record
 from blackstart.model.values.text import join_with_and
@@ -21,9 +19,11 @@ from blackstart.predict.power.model import (
     PowerSimulationReport,
     ShutdownRace,
 )
-from blackstart.predict.power.outlook import calculate_outlook
-from blackstart.predict.power.setup import build_power_setup
-from blackstart.predict.power.topology import PowerSetup
+lazy from blackstart.model.hosts.boot import HostBootFacts
+lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+lazy from blackstart.predict.power.outlook import calculate_outlook
+lazy from blackstart.predict.power.setup import build_power_setup
+lazy from blackstart.predict.power.topology import PowerSetup
 
 NO_UPS = "the inventory declares no UPS (`ups:`)"
 Kind = Literal["window", "battery", "cut", "nas", "history"]

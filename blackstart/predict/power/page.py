@@ -5,14 +5,14 @@ from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
-from blackstart.predict.power import report as text
 from blackstart.predict.power.forecast import PowerForecast, format_input_with_source
 from blackstart.predict.power.timeline import draw_timeline
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.ui import web
+lazy from blackstart.model.repairs.display import fix_fields
+lazy from blackstart.predict.power import report as text
 
 
 class SavedPowerForecast(Record):

@@ -13,8 +13,8 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.predict.power.forecast import PowerForecast
-from blackstart.predict.power.report import explanation_sentences, headline
 from blackstart.ui.web import printable
+lazy from blackstart.predict.power.report import explanation_sentences, headline
 
 STYLE = """
 svg.power { display: block; font: 13px system-ui, sans-serif; fill: var(--ink, #222) }

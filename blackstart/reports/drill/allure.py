@@ -5,7 +5,6 @@
 """
 
 import base64
-import gzip
 import json
 import os
 import platform
@@ -21,16 +20,9 @@ from html.parser import HTMLParser
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
+lazy import gzip
 
 from blackstart.errors import UsageError
-from blackstart.reports.drill import allure_program, overview
-from blackstart.reports.drill.allure_history import save_report, stage_history
-from blackstart.reports.drill.allure_input import stage_metrics, stage_results
-from blackstart.reports.drill.allure_program import (
-    ALLURE_VERSION,
-    RENDER_TIMEOUT_S,
-    ReportGenerationError,
-)
 from blackstart.reports.drill.allure_results import (
     CATEGORIES,
     drill_of,
@@ -40,11 +32,19 @@ from blackstart.reports.drill.allure_results import (
 from blackstart.reports.drill.contents import ReportContents, load_report_contents
 from blackstart.reports.drill.drill_pages import DRILLS, update_drill_pages
 from blackstart.reports.drill.overview import MARK, AllureLinks
-from blackstart.reports.drill.separate_reports import describe_separate_reports
 from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
 from blackstart.ui.terminal import format_line
+lazy from blackstart.reports.drill import allure_program, overview
+lazy from blackstart.reports.drill.allure_history import save_report, stage_history
+lazy from blackstart.reports.drill.allure_input import stage_metrics, stage_results
+lazy from blackstart.reports.drill.allure_program import (
+    ALLURE_VERSION,
+    RENDER_TIMEOUT_S,
+    ReportGenerationError,
+)
+lazy from blackstart.reports.drill.separate_reports import describe_separate_reports
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #

@@ -20,10 +20,10 @@ from blackstart.drills.safety.options import DrillObserver
 from blackstart.errors import BlackstartError
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill.allure_results import add_drill
-from blackstart.reports.drill.allure_steps import DRILL_LABEL, WORLD
 from blackstart.reports.drill.annotations import read_annotations, write_annotations
 from blackstart.reports.drill.directory import read_directory
 from blackstart.reports.drill.summary import summary_of
+lazy from blackstart.reports.drill.allure_steps import DRILL_LABEL, WORLD
 
 
 def _find_reporter() -> AllureReporter | None:

@@ -34,9 +34,7 @@ from blackstart.model.results.questions import TITLES
 from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.reports.drill import allure_steps
 from blackstart.reports.drill.allure_logger import MaskingFileLogger, mask_for_allure
-from blackstart.reports.drill.allure_stages import AllureStep, allure_phase_steps
 from blackstart.reports.drill.annotations import (
     FOLDER,
     StoredStep,
@@ -46,6 +44,8 @@ from blackstart.reports.drill.annotations import (
 from blackstart.reports.drill.directory import RecordedDrill, read_directory
 from blackstart.reports.drill.key_points import list_causes
 from blackstart.reports.drill.summary import DrillSummary, summary_of
+lazy from blackstart.reports.drill import allure_steps
+lazy from blackstart.reports.drill.allure_stages import AllureStep, allure_phase_steps
 
 STATUS = {
     Verdict.PASS: Status.PASSED,

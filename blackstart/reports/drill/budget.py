@@ -2,13 +2,12 @@
 
 from typing import NamedTuple
 
-from blackstart.drills.safety.journal import ParsedDrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, ParsedDrillJournal
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.pace import VARIABLE
-from blackstart.reports.drill.directory import affected_subjects
+from blackstart.reports.drill.recovery_times import affected_subjects
 from blackstart.reports.drill.summary import DrillSummary
 
 

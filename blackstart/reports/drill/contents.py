@@ -34,8 +34,8 @@ from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.drill.timeline_table import DrillTimeline, timeline_of
 from blackstart.reports.history.record import STORED_DRILLS, DrillHistoryEntry, StoredDrill
 from blackstart.reports.questions import VerdictCategoryRow
-from blackstart.reports.survival.collect import survival_of_drills
 from blackstart.reports.survival.model import ServiceSurvivalTable
+lazy from blackstart.reports.survival.collect import survival_of_drills
 
 BY_STATUS = {"passed": Verdict.PASS, "failed": Verdict.FAIL, "skipped": None}
 FOUND = "blackstart.errors.Found: "

@@ -1,6 +1,6 @@
 """Reads a drill's directory, complete or truncated by a crash."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
@@ -13,6 +13,7 @@ from pydantic import TypeAdapter, ValidationError
 from blackstart.drills.safety.journal import (
     FILE_NAME,
     JUDGED,
+    PUT_BACK,
     RESUMED,
     TWIN_OF,
     DrillJournalEntry,
@@ -22,7 +23,6 @@ from blackstart.drills.safety.journal import (
 )
 from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.open_canaries import RECOVERED
-from blackstart.drills.safety.open_faults import PUT_BACK
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import STEP as STRENGTH
 from blackstart.model.faults.strength import FaultStrength
@@ -34,6 +34,7 @@ from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.snapshots.differences import FactDifference
 from blackstart.model.snapshots.facts import SiteFacts
+from blackstart.reports.drill.recovery_times import subjects_in
 from blackstart.runtime.invocation import blackstart_command
 
 SAMPLES = "samples.json"
@@ -45,7 +46,6 @@ NO_PICTURES = "no-pictures.txt"
 
 
 _SERIES = TypeAdapter(tuple[ProbeSeries, ...])
-_SUBJECTS = TypeAdapter(tuple[ProbeTargetTreeNode, ...])
 _DIFFERENCES = TypeAdapter(tuple[FactDifference, ...])
 
 
@@ -124,7 +124,7 @@ class RecordedDrill:
     @property
     def subjects(self) -> tuple[ProbeTargetTreeNode, ...]:
         """The probed subjects, as the inventory declared them."""
-        return _SUBJECTS.validate_python(self.begin_entry.data.get("subjects", []))
+        return subjects_in(self.begin_entry)
 
     @property
     def judgements(self) -> tuple[Judgement, ...]:
@@ -201,25 +201,9 @@ def read_subjects(directory: Path) -> tuple[ProbeTargetTreeNode, ...]:
     """Read only the subjects that a drill probed; none if its journal is unreadable."""
     try:
         begin = read(directory / FILE_NAME).entries[0]
-        return _SUBJECTS.validate_python(begin.data.get("subjects", []))
+        return subjects_in(begin)
     except JournalError, IndexError, ValidationError:
         return ()
-
-
-def affected_subjects(
-    journal: ParsedDrillJournal, plans: Iterable[Mapping[str, Any]]
-) -> list[ProbeTargetTreeNode]:
-    """Return the subjects in the blast radius of journalled plans, and those that run on them."""
-    subjects = _SUBJECTS.validate_python(journal.entries[0].data.get("subjects", []))
-    radius = {name for plan in plans for name in (plan["target"], *plan.get("blast_radius", ()))}
-    names = radius | {f"{kind}/{name}" for kind in ("node", "guest") for name in radius}
-    # A node's guests are in the radius if the fault affects them.
-    return [
-        subject
-        for subject in subjects
-        if subject.name in names
-        or (subject.under in names and not subject.name.startswith("guest/"))
-    ]
 
 
 def service_logs(directory: Path) -> dict[str, Path]:

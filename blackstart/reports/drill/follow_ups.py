@@ -3,12 +3,10 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from blackstart.drills.safety.journal import ParsedDrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, ParsedDrillJournal
 from blackstart.model.outages.samples import ProbeOutage
 from blackstart.model.values.durations import format_duration
-from blackstart.reports.drill.directory import affected_subjects
-from blackstart.reports.drill.recovery_times import ProbeOutcome
+from blackstart.reports.drill.recovery_times import ProbeOutcome, affected_subjects
 
 
 class FollowUp(NamedTuple):

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.faults.strength import INSIDE_LIMITS
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason, with_plain_name
@@ -12,18 +11,19 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import join_first
-from blackstart.observe.suites.judge import NAME as SUITE
 from blackstart.reports.drill.budget import applied_budget
 from blackstart.reports.drill.causes import root_causes_first
 from blackstart.reports.drill.dhcp import describe_dhcp_servers
 from blackstart.reports.drill.directory import RecordedDrill
 from blackstart.reports.drill.follow_ups import describe_follow_ups, read_follow_ups
-from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.previous_times import recovery_times_of
 from blackstart.reports.drill.service_times import describe_last, slowest_first
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.findings.drill_runs import finding_ids
+lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.observe.suites.judge import NAME as SUITE
+lazy from blackstart.reports.drill.missing_time import explain_missing_time
 
 MOST = 5
 """How many items of a list are named; the rest are counted."""

@@ -29,7 +29,6 @@ from blackstart.predict.forecast.model import (
     MeasuredOutages,
     PastDrill,
 )
-from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
 from blackstart.reports.drill.follow_ups import (
     FollowUp,
     first_fault_outages,
@@ -38,6 +37,7 @@ from blackstart.reports.drill.follow_ups import (
 )
 from blackstart.reports.drill.recovery_times import ProbeOutcome
 from blackstart.reports.drill.summary import FILE_NAME, DrillSummary
+lazy from blackstart.reports.drill.directory import FACTS_BEFORE, RecordedDrill
 
 BOOTS = (COLD_START, "power-cut", "hard-reset", "reboot")
 LAST_STOPS = 3

@@ -1,8 +1,12 @@
 """Computes outages and recovery times, as lower and upper bounds, from probe samples."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
+from pydantic import TypeAdapter
+
+from blackstart.drills.safety.journal import DrillJournalEntry, ParsedDrillJournal
 from blackstart.model.outages.samples import (
     ProbeOutage,
     ProbeSeries,
@@ -19,6 +23,7 @@ from blackstart.model.values.observed import Record
 
 GUEST = "guest/"
 REACHED_BY = ("icmp", "ssh")
+_SUBJECTS = TypeAdapter(tuple[ProbeTargetTreeNode, ...])
 
 
 class DurationBounds(Record):
@@ -237,3 +242,24 @@ def _compare_with_budget(
     if recovery.upper_s > budget_s:
         return None, "the recovery time is too close to the budget for a verdict"
     return True, "recovered in time"
+
+
+def subjects_in(begin: DrillJournalEntry) -> tuple[ProbeTargetTreeNode, ...]:
+    """Return the probed subjects that a journal's first entry lists."""
+    return _SUBJECTS.validate_python(begin.data.get("subjects", []))
+
+
+def affected_subjects(
+    journal: ParsedDrillJournal, plans: Iterable[Mapping[str, Any]]
+) -> list[ProbeTargetTreeNode]:
+    """Return the subjects in the blast radius of journalled plans, and those that run on them."""
+    subjects = subjects_in(journal.entries[0])
+    radius = {name for plan in plans for name in (plan["target"], *plan.get("blast_radius", ()))}
+    names = radius | {f"{kind}/{name}" for kind in ("node", "guest") for name in radius}
+    # A node's guests are in the radius if the fault affects them.
+    return [
+        subject
+        for subject in subjects
+        if subject.name in names
+        or (subject.under in names and not subject.name.startswith("guest/"))
+    ]

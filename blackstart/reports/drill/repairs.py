@@ -6,12 +6,10 @@ from functools import partial
 from typing import NamedTuple
 from xml.etree.ElementTree import Element, SubElement
 
-from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.finding import CAME_BACK
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.sites import ReportedSite
-from blackstart.reports.findings.table import describe_closing
 from blackstart.reports.findings.tracked_finding import (
     OWNER,
     UNDECLARED,
@@ -23,6 +21,8 @@ from blackstart.reports.reasons import without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.web import bullet_list, collapsed, format_minute
+lazy from blackstart.model.repairs.display import fix_fields
+lazy from blackstart.reports.findings.table import describe_closing
 
 MAX_UNFOLDED = 5
 STYLE = """

@@ -10,10 +10,10 @@ from blackstart.reports.drill.drill_pages import page_url
 from blackstart.reports.drill.latest import LatestDrillResult, latest_results
 from blackstart.reports.drill.trend import describe_trend
 from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
-from blackstart.reports.history.table import FLAKY
 from blackstart.reports.reasons import shorten_reason, without_log_metadata
 from blackstart.reports.titles import drill_title
 from blackstart.ui.web import TableLinkCell, collapsed, format_minute, table
+lazy from blackstart.reports.history.table import FLAKY
 
 
 def add_latest_results(

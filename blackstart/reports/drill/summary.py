@@ -19,10 +19,10 @@ from pydantic import (
     model_serializer,
 )
 
-from blackstart.drills.safety.guards.base import IN_MEMORY
 from blackstart.drills.safety.journal import (
     BLOCK_AFTER_BOOT,
     CUSTOM_INVARIANTS,
+    IN_MEMORY,
     JUDGED,
     REBOOTING,
     recorded_verdict,
@@ -34,7 +34,6 @@ from blackstart.model.outages import reboot_times, service_outages
 from blackstart.model.outages.memory_samples import MemoryPressureImpact
 from blackstart.model.outages.reboot_times import RebootTimes
 from blackstart.model.outages.service_outages import HostOutages, Measure
-from blackstart.model.repairs.stored import migrate_fixes
 from blackstart.model.results import (
     dhcp_results,
     host_comparison,
@@ -50,16 +49,7 @@ from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.durations import format_duration
-from blackstart.predict.forecast.expectation import SCORED
 from blackstart.predict.forecast.model import STEP, Forecast, ForecastScore
-from blackstart.reports.drill.causes import root_causes_first
-from blackstart.reports.drill.directory import RecordedDrill, read_directory
-from blackstart.reports.drill.memory_curve import memory_curve_of
-from blackstart.reports.drill.migration import (
-    mark_not_applicable,
-    migrate_comparison,
-    migrate_judgement,
-)
 from blackstart.reports.drill.recovery_times import (
     FaultHoldDuration,
     GuestRecovery,
@@ -67,7 +57,17 @@ from blackstart.reports.drill.recovery_times import (
     guest_recovery_times,
     summarise_probes,
 )
-from blackstart.runtime.permissions import write_private
+lazy from blackstart.model.repairs.stored import migrate_fixes
+lazy from blackstart.predict.forecast.expectation import SCORED
+lazy from blackstart.reports.drill.causes import root_causes_first
+lazy from blackstart.reports.drill.directory import RecordedDrill, read_directory
+lazy from blackstart.reports.drill.memory_curve import memory_curve_of
+lazy from blackstart.reports.drill.migration import (
+    mark_not_applicable,
+    migrate_comparison,
+    migrate_judgement,
+)
+lazy from blackstart.runtime.permissions import write_private
 
 FILE_NAME = "summary.json"
 

@@ -18,7 +18,6 @@ from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.errors import BlackstartError
 from blackstart.model.faults.table import SHIPPED, kind_of
 from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
-from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results import offline
 from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import ADDRESSES_RETURN, CAME_BACK, FAILOVER
@@ -45,13 +44,14 @@ from blackstart.reports.drill.key_points import (
     setup_warnings,
     warnings_of,
 )
-from blackstart.reports.drill.missing_time import explain_missing_time
 from blackstart.reports.drill.questions import describe_origin, held_s, rows_of_drill
 from blackstart.reports.drill.summary import DrillSummary, describe_no_change, stored_summary
 from blackstart.reports.drill.workloads import describe_unmeasured_loss
 from blackstart.reports.questions import row_lines
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import ROW_MARKS, format_line, print_line
+lazy from blackstart.model.repairs.display import fix_lines
+lazy from blackstart.reports.drill.missing_time import explain_missing_time
 
 MOST_BLOCKERS = 5
 MOST_NAMES = 12

@@ -14,8 +14,8 @@ from blackstart.reports.history.record import (
     DrillHistoryEntry,
     ScenarioHistory,
 )
-from blackstart.reports.history.table import slower_recoveries
 from blackstart.ui.web import format_minute
+lazy from blackstart.reports.history.table import slower_recoveries
 
 MAX_BARS = 52
 MAX_COUNTS = 12

@@ -10,13 +10,13 @@ from pathlib import Path
 from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.changes import StateRegression
-from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.comparing.tolerances import path_of
-from blackstart.observe.hoststate.diagnosing.assessment import services_of
-from blackstart.observe.hoststate.model import HostState
 from blackstart.reports.drill.twin_drills import drill_directory
 from blackstart.reports.findings.tracked_finding import RecordedRun, TrackedFinding
+lazy from blackstart.observe.hoststate.changes import StateRegression
+lazy from blackstart.observe.hoststate.comparing.compare import compare
+lazy from blackstart.observe.hoststate.comparing.tolerances import path_of
+lazy from blackstart.observe.hoststate.diagnosing.assessment import services_of
+lazy from blackstart.observe.hoststate.model import HostState
 
 STATES_FILE = "host-states.json"
 

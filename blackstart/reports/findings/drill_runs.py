@@ -10,11 +10,10 @@ from pathlib import Path
 
 from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 from blackstart.drills.safety import journal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED
 from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
-from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 from blackstart.model.results import offline
 from blackstart.model.results.fixes import (
     join_fixes,
@@ -23,13 +22,8 @@ from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
-from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.suites.judge import NAME as SUITE
-from blackstart.reports.drill.previous_times import fault_took_effect
-from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
-from blackstart.reports.findings.declarations import is_explained_by
 from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
     CheckResultInRun,
@@ -37,9 +31,13 @@ from blackstart.reports.findings.tracked_finding import (
     RecordedRun,
     id_of,
 )
+lazy from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+lazy from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
+lazy from blackstart.observe.suites.judge import NAME as SUITE
+lazy from blackstart.reports.drill.previous_times import fault_took_effect
+lazy from blackstart.reports.drill.summary import DrillSummary, stored_summary
+lazy from blackstart.reports.findings.declarations import is_explained_by
 
-_INCIDENTAL = (NOTICES, PREDICTIONS, AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY)
-"""The parameters of a plan that do not make it another fault."""
 _RENUMBERED = frozenset({"boot-order-as-predicted"})
 """Invariants whose targets are renumbered in each drill, so their findings belong to the site."""
 
@@ -244,9 +242,18 @@ def _plan_digest(summary: DrillSummary, directory: Path) -> str:
         (
             (plan.fault, plan.target, sorted(plan.stopped_units)),
             (plan.planned_downtime_s, plan.extra_downtime_s),
-            {key: own for key, own in plan.parameters.items() if key not in _INCIDENTAL},
+            {
+                key: own
+                for key, own in plan.parameters.items()
+                if key not in _incidental_parameters()
+            },
         )
         for plan in plans
     ]
     digest = hashlib.sha256(json.dumps(faults, sort_keys=True).encode())
     return digest.hexdigest()[:16] if plans else ""
+
+
+def _incidental_parameters() -> tuple[str, ...]:
+    """Return the parameters of a plan that do not make it another fault."""
+    return NOTICES, PREDICTIONS, AFFECTED, COMBINED, LEASE_CLIENTS, strength.KEY

@@ -19,11 +19,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.pace import paced
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.declarations import has_lost_declaration
-from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
 from blackstart.reports.findings.drill_runs import read_summary, runs_of_drills, runs_of_twin_drills
-from blackstart.reports.findings.migration import split_by_cause, with_drill_details, with_identity
-from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
 from blackstart.reports.findings.tracked_finding import (
     ON_TWINS,
     OWNER,
@@ -32,7 +28,15 @@ from blackstart.reports.findings.tracked_finding import (
     TrackedFinding,
     apply_runs,
 )
-from blackstart.runtime.permissions import private_directory, private_file, write_private
+lazy from blackstart.reports.findings.declarations import has_lost_declaration
+lazy from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
+lazy from blackstart.reports.findings.migration import (
+    split_by_cause,
+    with_drill_details,
+    with_identity,
+)
+lazy from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
+lazy from blackstart.runtime.permissions import private_directory, private_file, write_private
 
 FORMAT = 7
 """Format 1 has no ``boots``, and its findings have no ``details``. In format 2, boots have no

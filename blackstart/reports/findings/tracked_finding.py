@@ -15,10 +15,7 @@ from pydantic import Field
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.races import StartupRace
-from blackstart.model.outages.operation import COLD_START
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results import offline
-from blackstart.model.results.applicability import not_applicable_reasons
 from blackstart.model.results.finding import (
     LEFT_STOPPED,
     RECONNECTS,
@@ -32,9 +29,12 @@ from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.tolerances import OFFLINE_PREFIX
-from blackstart.model.values.ages import format_age
 from blackstart.model.values.observed import Record
-from blackstart.observe.suites.judge import NAME as SUITE
+lazy from blackstart.model.outages.operation import COLD_START
+lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.model.results.applicability import not_applicable_reasons
+lazy from blackstart.model.values.ages import format_age
+lazy from blackstart.observe.suites.judge import NAME as SUITE
 
 VERIFY = "verify"
 """The ``source`` of findings from ``blackstart verify``; a drill's findings have its scenario."""

@@ -17,9 +17,7 @@ from blackstart.model.results.finding import (
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import VerifyResult
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.text import count, join_with_and
 from blackstart.reports.findings.store import FindingStore
-from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 from blackstart.reports.findings.tracked_finding import ON_TWINS, FindingState, TrackedFinding
 from blackstart.reports.history.hosts import (
     WORST_FIRST,
@@ -35,6 +33,8 @@ from blackstart.reports.history.record import (
 )
 from blackstart.reports.history.verifications import VerifyHistory, describe_problem
 from blackstart.reports.titles import drill_title
+lazy from blackstart.model.values.text import count, join_with_and
+lazy from blackstart.reports.findings.table import open_critical_findings, overdue_findings
 
 MAX_NAMES = 3
 OUTAGES = {

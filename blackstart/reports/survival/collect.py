@@ -8,7 +8,7 @@ from pathlib import Path
 
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.drill_cache import READ_ERRORS, PerDrillResultCache
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED
 from blackstart.errors import BlackstartError, JournalError
 from blackstart.model.faults.table import faults, kind_of
 from blackstart.model.outages.subjects import ProbeTargetTreeNode, subjects_of

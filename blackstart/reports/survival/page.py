@@ -14,9 +14,9 @@ from blackstart.reports.survival.model import (
     ServiceSurvivalRow,
     ServiceSurvivalTable,
 )
-from blackstart.reports.survival.providers import combine_rows
 from blackstart.reports.titles import fault_title
 from blackstart.ui.web import collapsed, paragraph
+lazy from blackstart.reports.survival.providers import combine_rows
 
 TITLE = "What does each service survive?"
 LEGEND = (

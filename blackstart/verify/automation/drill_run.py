@@ -16,8 +16,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.findings.drill_runs import read_summary
-from blackstart.reports.findings.table import truncate_lines
-from blackstart.reports.findings.update import save_findings
 from blackstart.runtime.directories import ALLURE_RESULTS, DRILL_LOG
 from blackstart.runtime.invocation import module_command, program_command
 from blackstart.runtime.location import give_to_caller
@@ -27,6 +25,8 @@ from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation import publish
 lazy from blackstart.reports.drill.allure import render_without_allure
+lazy from blackstart.reports.findings.table import truncate_lines
+lazy from blackstart.reports.findings.update import save_findings
 
 
 def _relative_path(path: Path) -> Path:

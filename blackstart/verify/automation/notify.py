@@ -10,10 +10,9 @@ from pathlib import Path
 import click
 
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.safety.journal import journals
+from blackstart.drills.safety.journal import PLANNED, journals
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.open_drills import awaits_second_half
-from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
@@ -22,22 +21,22 @@ from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory, Notify
 from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
-from blackstart.reports.findings.table import truncate_lines
-from blackstart.reports.findings.update import save_findings
 from blackstart.reports.history.record import history
 from blackstart.runtime import directories
 from blackstart.runtime.redaction import without_log_lines
-from blackstart.secrets import resolve
-from blackstart.verify.automation import systemd
-from blackstart.verify.automation.consent_expiry import find_ending_consents
-from blackstart.verify.automation.message import (
+lazy from blackstart.drivers.notify import ping_monitors, send, service_name
+lazy from blackstart.reports.findings.table import truncate_lines
+lazy from blackstart.reports.findings.update import save_findings
+lazy from blackstart.secrets import resolve
+lazy from blackstart.verify.automation import systemd
+lazy from blackstart.verify.automation.consent_expiry import find_ending_consents
+lazy from blackstart.verify.automation.message import (
     Notification,
     compose_drill_message,
     compose_message,
     with_absolute_paths,
 )
-from blackstart.verify.automation.schedule import read_schedule, unit_name
-lazy from blackstart.drivers.notify import ping_monitors, send, service_name
+lazy from blackstart.verify.automation.schedule import read_schedule, unit_name
 
 DRILLS = directories.DRILLS
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"

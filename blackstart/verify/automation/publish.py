@@ -2,13 +2,13 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from datetime import UTC, date, datetime
 from pathlib import Path
 
 import click
 
 from blackstart.errors import BlackstartError, UsageError, missing_dependency_error
-from blackstart.loader.site_directory import find_site_directories
 from blackstart.model.results.finding import Finding, decide
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS
@@ -18,7 +18,6 @@ from blackstart.reports.findings.store import (
     exclusive_lock,
     findings_file,
 )
-from blackstart.reports.history.amendments import amended
 from blackstart.reports.history.record import DrillHistory, history
 from blackstart.reports.history.status import StatusHeadline, StoredSiteStatus
 from blackstart.reports.history.verifications import (
@@ -33,21 +32,23 @@ from blackstart.runtime.directories import (
     using_directories,
 )
 from blackstart.runtime.redaction import mask
-from blackstart.secrets import resolve
-from blackstart.ui.output import write_atomically
-from blackstart.verify.automation.home_assistant import Payload, messages
-from blackstart.verify.automation.metrics import (
+lazy from blackstart.drivers.mqtt import publish
+lazy from blackstart.loader.site_directory import find_site_directories
+lazy from blackstart.predict.power.page import forecast_path, predicted_failure
+lazy from blackstart.reports.history.amendments import amended
+lazy from blackstart.reports.history.page import page
+lazy from blackstart.secrets import resolve
+lazy from blackstart.ui.output import write_atomically
+lazy from blackstart.verify.automation.home_assistant import Payload, messages
+lazy from blackstart.verify.automation.metrics import (
     LatestGoNoGoDecision,
     current_decision,
     metrics,
     watch_metrics,
 )
-from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
-from blackstart.verify.verification.status import SiteStatus, read_site_status
-from blackstart.verify.verification.stored_states import read_running_services
-lazy from blackstart.drivers.mqtt import publish
-lazy from blackstart.predict.power.page import forecast_path, predicted_failure
-lazy from blackstart.reports.history.page import page
+lazy from blackstart.verify.automation.watch.state import WatchState, read_state, state_file
+lazy from blackstart.verify.verification.status import SiteStatus, read_site_status
+lazy from blackstart.verify.verification.stored_states import read_running_services
 
 READABLE = 0o644
 """The mode of the metrics file, which the collector reads as another user."""
@@ -95,7 +96,8 @@ def render_page(
                 directories, _ = find_site_directories(Path(files[it.site]), it.site)
                 stack.enter_context(using_directories(directories))
                 own = site_path(DRILLS) if is_default else drills
-            sites.append(read_status(it, history(it, own, now.date()), own, files.get(it.site)))
+            status = read_status(it, history(it, own, now.date()), own, files.get(it.site))
+            sites.append(replace(status, services=read_running_services(it)))
     return page(sites, now)
 
 
@@ -104,7 +106,8 @@ def read_status(
 ) -> StoredSiteStatus:
     """Combine the past drills with the site's findings and ``verify`` runs.
 
-    A damaged file is reported in the status, not raised.
+    A damaged file is reported in the status, not raised. ``services`` is left empty, because only
+    the status page needs the hosts' states.
     """
     status = read_site_status(inventory, drills)
     verified, errors = read_verifications(site_path(VERIFIED), inventory)
@@ -134,9 +137,8 @@ def read_status(
         notices,
         status.decide(),
         status.findings,
-        read_running_services(inventory),
-        watch.stale_after if watch else None,
-        status.last,
+        stale_after=watch.stale_after if watch else None,
+        last=status.last,
     )
 
 

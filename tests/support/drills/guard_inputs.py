@@ -9,8 +9,7 @@ from blackstart.drills.faults.base import PLAN, Fault
 from blackstart.drills.faults.reboot import power_cut, reboot
 from blackstart.drills.faults.service import restart_service
 from blackstart.drills.safety.guard import GUARDS, SafetyGuardContext, SafetyGuardResult, run_guards
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.loader.inventory import load

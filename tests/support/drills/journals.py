@@ -3,8 +3,7 @@
 from contextlib import closing
 from types import SimpleNamespace
 
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
 
 CLOCK = SimpleNamespace(wall=lambda: 100.12345, monotonic=lambda: 1.12345)
 

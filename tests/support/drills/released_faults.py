@@ -2,8 +2,7 @@
 
 from contextlib import closing
 
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
 
 
 def leave_open(harness, plan):

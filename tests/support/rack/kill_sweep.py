@@ -18,8 +18,7 @@ from blackstart.copies.rehearsal.undo import DestroyRestoredGuestStep
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
 from blackstart.drills.faults.reboot import LOOK
 from blackstart.drills.faults.restore.steps import RestoreServiceStep
-from blackstart.drills.safety.journal import journals, read
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, journals, read
 from blackstart.loader.inventory import load
 from blackstart.model.faults.undo import RedeployComposeProjectStep, StartGuestStep, StartUnitStep
 from blackstart.model.site.inventory import Inventory

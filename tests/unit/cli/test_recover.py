@@ -18,9 +18,8 @@ from blackstart.cli.main import blackstart
 from blackstart.drills.faults.base import PLAN as PLAN_ADAPTER
 from blackstart.drills.faults.reboot import reboot
 from blackstart.drills.safety.deadman import DeadManTimerDriver
-from blackstart.drills.safety.journal import DrillJournal, read
+from blackstart.drills.safety.journal import PLANNED, DrillJournal, read
 from blackstart.drills.safety.open_drills import register_open_drill
-from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandResult, SiteDrivers
 from blackstart.practice.simulation.snapshot import observed, unavailable

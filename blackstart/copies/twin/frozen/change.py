@@ -10,9 +10,9 @@ from typing import ClassVar
 from blackstart.copies.twin.frozen.planning import CONSENT
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility, manual_command
 from blackstart.drills.safety.deadman import DeadManTimerDriver, DeadManTimerRenewer
-from blackstart.drills.safety.journal import DrillJournal
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
-from blackstart.drills.safety.open_faults import CLOSED, PLANNED, unregister_closed_drills
+from blackstart.drills.safety.open_faults import CLOSED, unregister_closed_drills
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory, user_at_host
 from blackstart.drivers.base import CommandRunner

@@ -10,15 +10,15 @@ from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drivers.base import ConsoleRecorderProtocol
 from blackstart.errors import DriverError, describe_error
-from blackstart.model.hosts.stopped_boot import (
-    find_boot_stop_line,
-    find_waiting_console_line,
-    waits_for_login,
-)
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.values.printable import printable
 from blackstart.pace import paced
 from blackstart.runtime.redaction import mask_log_line, mask_output, quote_log
+lazy from blackstart.model.hosts.stopped_boot import (
+    find_boot_stop_line,
+    find_waiting_console_line,
+    waits_for_login,
+)
 
 POLL_S = 5.0
 STOPPED_S = paced(30.0)

@@ -22,11 +22,11 @@ from blackstart.model.snapshots.cluster import Cluster, ClusterMember
 from blackstart.observe.clusters.merge import merge
 from blackstart.observe.clusters.rules import can_lose, members_on_machines
 from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
 from blackstart.observe.probes.base import Probe
-from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe, may_ping
-from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
+lazy from blackstart.observe.hoststate.reading.cluster_states import states_by_machine
+lazy from blackstart.observe.probes.icmp import IcmpEchoSocket, IcmpProbe, may_ping
+lazy from blackstart.observe.probes.jump import BlockingProbe
 
 POLL_S = 2.0
 RATE_HZ = 1.0

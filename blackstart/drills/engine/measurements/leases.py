@@ -4,7 +4,6 @@ from dataclasses import dataclass, field
 
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.faults.base import FaultPlan
-from blackstart.drills.invariants.addresses_return import judge_clients
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.errors import DriverError
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, MAAS_SNAP
@@ -14,6 +13,7 @@ from blackstart.model.site.hosting import dhcp_hosts, running_hosts
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.facts import NEIGHBOURS
 from blackstart.observe.collect.dhcp_clients import read_addresses, read_lease_losses
+lazy from blackstart.drills.invariants.addresses_return import judge_clients
 
 _DHCP_UNITS = frozenset({*DHCP_SERVER_UNITS, *MAAS_SNAP, "maas-rackd.service"})
 """The units whose stop ends DHCP. MAAS's DHCP server is bound to its rack controller."""

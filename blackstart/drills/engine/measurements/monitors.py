@@ -9,7 +9,6 @@ from math import inf
 from blackstart.drills.engine.context import DrillContext, FaultEnding
 from blackstart.drills.engine.measurements.base import Measurement, Recovery
 from blackstart.drills.engine.measurements.service_outages import ServiceOutageRecorder
-from blackstart.drills.engine.measurements.silences import AlertSilencer
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drivers.time import wait_for
 from blackstart.model.faults.table import kind_of
@@ -17,13 +16,14 @@ from blackstart.model.outages.impact import impact
 from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.text import join_with_and
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.monitors.alerting import OutageScope, judge_alerting
 from blackstart.observe.monitors.baseline import MonitoringBaseline, take_baseline
 from blackstart.observe.monitors.compare import HostRegression, OutageTimes
 from blackstart.observe.monitors.model import MonitoringServer, MonitorSnapshot
-from blackstart.observe.monitors.reader import MonitorReader
-from blackstart.observe.monitors.waiting import wait_for_monitors
+lazy from blackstart.drills.engine.measurements.silences import AlertSilencer
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.monitors.reader import MonitorReader
+lazy from blackstart.observe.monitors.waiting import wait_for_monitors
 
 POLL_S = 5.0
 SILENCE_MARGIN_S = 300.0
@@ -52,6 +52,11 @@ def _outage_scope(
     return OutageScope([*affected] or [drill.plan.target], [*down], services, servers=lost)
 
 
+# A dataclass evaluates its annotations. These aliases keep the imports lazy.
+type _Reader = MonitorReader
+type _Silencer = AlertSilencer
+
+
 @dataclass
 class DrillMonitoringReader(Measurement):
     """Reads the monitors before, during and after one fault, if the site has any."""
@@ -61,9 +66,9 @@ class DrillMonitoringReader(Measurement):
     service_outages: ServiceOutageRecorder
     results: MonitoringComparison = field(default_factory=MonitoringComparison)
     _is_active: bool = False
-    _reader: MonitorReader = field(init=False)
+    _reader: _Reader = field(init=False)
     _scope: OutageScope = field(init=False)
-    _silences: AlertSilencer = field(init=False)
+    _silences: _Silencer = field(init=False)
     _servers: list[MonitoringServer] = field(default_factory=list)
     _baseline: MonitoringBaseline | None = None
     _reads: list[MonitorSnapshot] = field(default_factory=list)

@@ -13,8 +13,8 @@ from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.model import HostState, ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import is_comparable
-from blackstart.observe.probes.jump import BlockingProbe
 from blackstart.observe.probes.runner import ProbeRunner
+lazy from blackstart.observe.probes.jump import BlockingProbe
 
 MAX_PROBES = 60
 TIMEOUT_S = 4.0

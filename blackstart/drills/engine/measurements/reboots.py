@@ -22,15 +22,15 @@ from blackstart.drills.engine.reboot_delays import (
 from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.model.outages.reboot_times import STEP, RebootTimes
-from blackstart.model.repairs.display import append_fix
 from blackstart.model.results.fixes import Fix, join_fixes
 from blackstart.model.results.reasons import EngineVerdictReason
-from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.text import join_first
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.predict.forecast.past_boots import BootTimings, ShutdownTimings
-from blackstart.predict.forecast.read_boots import past_boots
+lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.model.results.sudo import for_login_of
+lazy from blackstart.predict.forecast.read_boots import past_boots
 
 SLOW_SHUTDOWN_SHARE = 0.2
 """The share of a node's boot budget from which its shutdown is slow."""

@@ -30,13 +30,13 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.ip_addresses import address_or_none
-from blackstart.observe.hoststate.behaviour.site_addresses import site_map
-from blackstart.observe.hoststate.clients.site import site_resolvers
-from blackstart.observe.hoststate.kubernetes.views import with_guests
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.probes.base import ProbeResult
-from blackstart.observe.probes.dns import DnsResolverProbe
 from blackstart.observe.probes.runner import ProbeRunner
+lazy from blackstart.observe.hoststate.behaviour.site_addresses import site_map
+lazy from blackstart.observe.hoststate.clients.site import site_resolvers
+lazy from blackstart.observe.hoststate.kubernetes.views import with_guests
+lazy from blackstart.observe.probes.dns import DnsResolverProbe
 
 DNS_PORT = 53
 RATE_HZ = 1.0

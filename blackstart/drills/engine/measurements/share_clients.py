@@ -7,8 +7,8 @@ from blackstart.drills.faults.nas_clients import is_confirmed_at_server
 from blackstart.errors import Refusal
 from blackstart.model.outages.share_clients import share_clients
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.kubernetes.views import clusters_in
 from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.kubernetes.views import clusters_in
 
 NO_EVIDENCE = (
     "nas-clients: the drill could not show whether {clients} recovers, because a ping does not "

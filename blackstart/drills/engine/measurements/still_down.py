@@ -9,16 +9,16 @@ from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.drivers.time import wait_for
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, hypervisor_of
 from blackstart.model.outages.subjects import host_of_subject, subjects_of
-from blackstart.model.repairs.guests import START_GUEST
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.still_down import STEP, StillDown
-from blackstart.model.results.sudo import for_login_of
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
-from blackstart.observe.hoststate.diagnosing.down_services import down_items, recovery_fix
-from blackstart.observe.hoststate.guests.commands import run_inside
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.pace import paced
+lazy from blackstart.model.repairs.guests import START_GUEST
+lazy from blackstart.model.results.sudo import for_login_of
+lazy from blackstart.observe.hoststate.diagnosing.down_services import down_items, recovery_fix
+lazy from blackstart.observe.hoststate.guests.commands import run_inside
 
 PROBE_S = paced(10.0)
 START_S = paced(30.0)

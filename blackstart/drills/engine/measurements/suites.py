@@ -10,14 +10,14 @@ from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.durations import format_duration
-from blackstart.observe.suites.judge import NAME, judge_recovery, steady_state_problems
 from blackstart.observe.suites.model import (
     PytestSuite,
     PytestSuiteHosts,
     PytestSuiteResult,
     SuiteTestOutcome,
 )
-from blackstart.observe.suites.run import run_suite
+lazy from blackstart.observe.suites.judge import NAME, judge_recovery, steady_state_problems
+lazy from blackstart.observe.suites.run import run_suite
 
 RETRY_S = 3.0
 LONGEST_RETRY_S = 15.0

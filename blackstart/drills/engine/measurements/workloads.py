@@ -17,17 +17,17 @@ from blackstart.drills.invariants.base import DrillEvidence
 from blackstart.drills.safety.open_canaries import PLANNED, REMOVED, CanaryLocation
 from blackstart.drills.workloads.canary import TIMEOUT_S, CanaryClient, directory_name
 from blackstart.drills.workloads.canary_scope import affected_canaries
-from blackstart.drills.workloads.causes import LossExplainer
-from blackstart.drills.workloads.judge import FaultWindow
 from blackstart.drills.workloads.running import POLL_S, RunningWorkload
 from blackstart.drivers.time import wait_for
 from blackstart.drivers.timeouts import gather
 from blackstart.errors import DriverError, Refusal
-from blackstart.linux.canaries import CANARY_PREFIX
 from blackstart.model.results import workloads as results
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.durations import format_duration, format_time_left
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.drills.workloads.causes import LossExplainer
+lazy from blackstart.drills.workloads.judge import FaultWindow
+lazy from blackstart.linux.canaries import CANARY_PREFIX
 
 WRITES_FILE = "writes.json"
 """For each workload, its acknowledged writes as ``[KEY, TIME, WHETHER IT WAS MISSING]``."""

@@ -30,8 +30,7 @@ from blackstart.drills.engine.strength import FaultBlockDuration
 from blackstart.drills.faults.base import PLAN, FaultConfirmation, FaultPlan
 from blackstart.drills.faults.reboot import RebootFault
 from blackstart.drills.invariants.default_invariants import default_invariants
-from blackstart.drills.safety.journal import RESUMED, ParsedDrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, RESUMED, ParsedDrillJournal
 from blackstart.drills.safety.options import DrillOptions
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected

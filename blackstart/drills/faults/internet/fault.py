@@ -33,7 +33,6 @@ from blackstart.drills.faults.internet.steps import (
     format_networks,
 )
 from blackstart.drills.faults.on_host import HostFault
-from blackstart.drills.faults.running_guests import running_guests
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import Rejected
 from blackstart.model.faults.internet_cut import InternetCut
@@ -42,8 +41,9 @@ from blackstart.model.faults.strength import RealisticFaultCriteria
 from blackstart.model.faults.undo import FIND_SAVED_TABLE
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool
 from blackstart.model.values.text import join_first
-from blackstart.observe.collect.local_machine import local_nodes
 from blackstart.pace import paced
+lazy from blackstart.drills.faults.running_guests import running_guests
+lazy from blackstart.observe.collect.local_machine import local_nodes
 
 EFFECT_S = paced(20.0)
 MAX_LISTED = 8

@@ -31,11 +31,11 @@ from blackstart.model.hosts.service_units import (
     MAAS_DEB_UNITS,
     MAAS_DHCP,
 )
-from blackstart.model.repairs.containers import set_restart_policy
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.losses.logs import read_failure_reason
 from blackstart.observe.hoststate.subject_base import journal_command
 from blackstart.pace import paced
+lazy from blackstart.model.repairs.containers import set_restart_policy
+lazy from blackstart.observe.hoststate.losses.logs import read_failure_reason
 
 IDLE_S = paced(30.0)
 """Seconds to wait for a service while nothing is starting."""

@@ -18,10 +18,8 @@ from blackstart.drills.faults.base import (
     manual_command,
 )
 from blackstart.drills.faults.container_steps import RestoreContainerStep, StartContainerStep
-from blackstart.drills.faults.daemon_steps import StartDaemonStep
 from blackstart.drills.faults.oom_restart import RestartKilledServicesStep
 from blackstart.drills.faults.oom_victims import RunningWorkloads, StartKilledServicesStep
-from blackstart.drills.faults.restore.roles import find_role_conflict, read_roles
 from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drills.faults.restore.stopped import plan_suspensions
 from blackstart.drills.faults.service_reference import ServiceReference
@@ -31,14 +29,16 @@ from blackstart.errors import Rejected
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.faults.steps import UndoStep
 from blackstart.model.faults.undo import ENGINE_UNITS, StartUnitStep
-from blackstart.observe.services.collect import services_of
-from blackstart.observe.services.effects import (
+from blackstart.observe.services.model import HostService, HostServices, key_of
+lazy from blackstart.drills.faults.daemon_steps import StartDaemonStep
+lazy from blackstart.drills.faults.restore.roles import find_role_conflict, read_roles
+lazy from blackstart.observe.services.collect import services_of
+lazy from blackstart.observe.services.effects import (
     left_stopped_by,
     stopped_wants,
     taken_along,
     why_not_restorable,
 )
-from blackstart.observe.services.model import HostService, HostServices, key_of
 
 _FILE_SERVER_PROGRAMS = {"ganesha.nfsd": "nfs", "smbd": "smb", "smbd[master]": "smb"}
 

@@ -4,14 +4,18 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from blackstart.drills.faults.restore.roles import find_role_conflict
 from blackstart.drills.faults.restore.steps import RestoreServiceStep
 from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError, Rejected
 from blackstart.model.faults.deadman import START_RECORDS
-from blackstart.observe.hoststate.losses.logs import best_line, clean_lines, read_failure_reason
 from blackstart.pace import paced
 from blackstart.runtime.redaction import quote_log
+lazy from blackstart.drills.faults.restore.roles import find_role_conflict
+lazy from blackstart.observe.hoststate.losses.logs import (
+    best_line,
+    clean_lines,
+    read_failure_reason,
+)
 
 READ_TIMEOUT_S = paced(30.0)
 PER_SERVICE_S = paced(5.0)

@@ -13,7 +13,7 @@ from blackstart.model.outages.impact import impact
 from blackstart.model.results.finding import valid_acceptances
 from blackstart.model.results.monitor_results import NO_CRITICAL_ALERT
 from blackstart.observe.monitors.baseline import critical_alerts
-from blackstart.observe.monitors.reader import MonitorReader
+lazy from blackstart.observe.monitors.reader import MonitorReader
 
 
 class NoCriticalAlertGuard:

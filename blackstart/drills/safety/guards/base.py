@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
+from blackstart.drills.safety.journal import IN_MEMORY
 from blackstart.drills.safety.options import DrillOptions, GateResult
 from blackstart.drivers.base import SiteDrivers
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
@@ -12,7 +13,7 @@ from blackstart.model.outages.impact import OperationImpact, impact
 from blackstart.model.snapshots.cluster import Cluster, MachineClusterReport
 from blackstart.model.snapshots.facts import Observed, SiteFacts
 from blackstart.observe.clusters.merge import merge
-from blackstart.observe.clusters.read import read_with_peers
+lazy from blackstart.observe.clusters.read import read_with_peers
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,11 +125,6 @@ class PermissionRefusalMessage(str):
     __slots__ = ()
 
 
-IN_MEMORY = "the drill is simulated, so nothing real is broken"
-"""The waiver that journals store for a refusal that a simulated drill ignores.
-
-Reports recognise such refusals by this exact value, so it must not change.
-"""
 GuardResult = str | SafetyGuardApproval | None
 """A guard's result: a refusal message, an approval with evidence, or ``None`` to approve."""
 

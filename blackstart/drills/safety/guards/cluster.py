@@ -18,7 +18,6 @@ from blackstart.model.hypervisors.high_availability import (
     replica_failover_harm_and_fix,
     why_survivors_would_not_fence,
 )
-from blackstart.model.repairs.proxmox import set_ha_maintenance
 from blackstart.model.snapshots.precondition_facts import HaManagerState
 from blackstart.observe.clusters.kinds import proxmox
 from blackstart.observe.clusters.merge import locate
@@ -28,6 +27,7 @@ from blackstart.observe.clusters.rules import (
     can_lose,
     members_on_machines,
 )
+lazy from blackstart.model.repairs.proxmox import set_ha_maintenance
 
 GIB = 1 << 30
 

@@ -8,7 +8,6 @@ from functools import partial
 from blackstart.drills.preconditions.dependents import BlastRadius
 from blackstart.drills.preconditions.locks import lock_problems
 from blackstart.drills.preconditions.never_down import never_down_problems
-from blackstart.drills.preconditions.problem import PreconditionSeverity
 from blackstart.drills.preconditions.watched_machines import probe_problems
 from blackstart.drills.safety.guards.base import (
     GuardResult,
@@ -19,7 +18,6 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.undeclared import undeclared_problems
 from blackstart.model.faults.drift_mark import MARK, print_marker_command
 from blackstart.model.faults.table import kind_of
-from blackstart.model.hosts.fstab import server_in
 from blackstart.model.hosts.service_units import DHCP_SERVER_UNITS, DNS_SERVER_UNITS, MAAS_DHCP
 from blackstart.model.hypervisors.guest_ids import guest_id_and_tool, missing_agent_hint
 from blackstart.model.network.maas_health import describe_dead_services, without_probed_services
@@ -36,6 +34,8 @@ from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.observe.probes.once import probe_once
 from blackstart.pace import paced
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.drills.preconditions.problem import PreconditionSeverity
+lazy from blackstart.model.hosts.fstab import server_in
 
 Mounted = Mapping[str, Observed[tuple[Mount, ...]]]
 

@@ -37,10 +37,10 @@ from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.subjects import subject
 from blackstart.model.site.consent_entry import AFTER_RESTART, Consent
-from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.site.consents import required_values
 from blackstart.model.values.durations import format_duration
 from blackstart.runtime.invocation import blackstart_command
+lazy from blackstart.model.site.consent_hint import consent_command
 
 TOLERATED_S = 86_400.0
 """Seconds by which a journal may be newer than the clock; consents only have whole days."""

@@ -3,7 +3,6 @@
 from dataclasses import replace
 from threading import Lock
 
-from blackstart.drills.safety.deadman import DeadManTimerDriver
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -17,6 +16,7 @@ from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.placement import declared_node
 from blackstart.model.snapshots.facts import GuestFacts
+lazy from blackstart.drills.safety.deadman import DeadManTimerDriver
 
 _BY_HYPERVISOR = ("guest-stop", "containers-lost", "guest-reboot")
 """The faults that a node carries out, and that affect nothing but the guest."""

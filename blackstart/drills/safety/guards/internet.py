@@ -1,6 +1,5 @@
 """The parts of the guards ``own-path``, ``redundancy`` and ``open-writes`` for a lost internet."""
 
-from blackstart.drills.faults.internet.network import find_internet_path
 from blackstart.drills.safety.guards.base import (
     GuardResult,
     SafetyGuardApproval,
@@ -9,6 +8,7 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.linux.networks import is_address
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.values.text import join_first
+lazy from blackstart.drills.faults.internet.network import find_internet_path
 
 MAX_LISTED = 8
 

@@ -9,7 +9,6 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardContext,
 )
 from blackstart.drills.safety.guest_logins import describe_missing_login
-from blackstart.model.hosts.fstab import server_in
 from blackstart.model.site.without_ssh import (
     GRANT,
     hosts_guests,
@@ -19,6 +18,7 @@ from blackstart.model.site.without_ssh import (
 )
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.observe.clusters.rules import MemberLossOutcome, rulings_for
+lazy from blackstart.model.hosts.fstab import server_in
 
 
 class NoLoginGuard:

@@ -14,9 +14,7 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.internet import refuse_tunnelled_login
 from blackstart.drills.safety.guards.leases import refuse_leased_undo
 from blackstart.drills.safety.guards.undeclared import with_undeclared_guests
-from blackstart.drills.safety.own_machine.hazards import ELSEWHERE, find_hazards
 from blackstart.drills.safety.own_machine.position import OwnMachine, find_own_machine
-from blackstart.drills.safety.own_machine.unattended import find_obstacles
 from blackstart.drivers.switches.base import switch_of
 from blackstart.errors import DriverError
 from blackstart.model.network.address_map import address_map
@@ -26,6 +24,8 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.ssh_access import JumpHost
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.model.values.ip_addresses import Ip, address_or_none, canonical_address
+lazy from blackstart.drills.safety.own_machine.hazards import ELSEWHERE, find_hazards
+lazy from blackstart.drills.safety.own_machine.unattended import find_obstacles
 
 
 class PowerControlGuard:

@@ -13,13 +13,13 @@ from blackstart.drills.safety.guards.base import (
 from blackstart.drills.safety.guards.path import runs_inside
 from blackstart.drills.safety.guards.switches import require_proven_switches
 from blackstart.drills.safety.journal import (
+    PLANNED,
     ParsedDrillJournal,
     first_entries,
     journals,
     read,
     recorded_verdict,
 )
-from blackstart.drills.safety.open_faults import PLANNED
 from blackstart.drills.safety.scenario_id import ScenarioId, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults.strength import STEP, FaultStrength

@@ -18,7 +18,6 @@ from blackstart.drills.safety.state_directory import (
     unwritable_state_message,
 )
 from blackstart.drivers.base import SiteDrivers
-from blackstart.drivers.operating_system import has_time_server, read_boot_id, read_boot_start_s
 from blackstart.errors import Refusal
 from blackstart.model.faults.table import kind_of
 from blackstart.model.outages.impact import SimpleDisruptiveOperation, impact
@@ -26,6 +25,11 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
 from blackstart.runtime.permissions import sync_directory
+lazy from blackstart.drivers.operating_system import (
+    has_time_server,
+    read_boot_id,
+    read_boot_start_s,
+)
 
 MIN_INTERVAL_H = 12
 MIN_UPTIME_S = 300.0

@@ -15,16 +15,16 @@ from blackstart.model.faults.service_target import split_service_key
 from blackstart.model.faults.table import kind_of
 from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.services.choice import find_excluded
-from blackstart.observe.services.collect import services_of
-from blackstart.observe.services.consent import (
+from blackstart.observe.services.model import HostService, HostServices
+from blackstart.observe.services.roles import units_allowed_by_role
+lazy from blackstart.observe.services.collect import services_of
+lazy from blackstart.observe.services.consent import (
     MissingConsent,
     find_excluded_victim,
     find_exclusion,
     find_unlisted,
     missing_consent,
 )
-from blackstart.observe.services.model import HostService, HostServices
-from blackstart.observe.services.roles import units_allowed_by_role
 
 
 def refuse_services(site: SiteDrivers, plan: FaultPlan) -> MissingConsent | None:

@@ -10,8 +10,13 @@ from blackstart.drills.safety.guards.base import (
     SafetyGuardApproval,
     SafetyGuardContext,
 )
-from blackstart.drills.safety.journal import ParsedDrillJournal, journals, read, recorded_verdict
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import (
+    PLANNED,
+    ParsedDrillJournal,
+    journals,
+    read,
+    recorded_verdict,
+)
 from blackstart.errors import JournalError
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Verdict

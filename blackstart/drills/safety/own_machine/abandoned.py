@@ -3,8 +3,8 @@
 Every command starts with this, so it imports little unless a drill is open.
 """
 
-import subprocess
 from contextlib import suppress
+lazy import subprocess
 
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError

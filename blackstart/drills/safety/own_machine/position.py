@@ -11,13 +11,13 @@ from blackstart.drills.safety.guards.base import SafetyGuardContext
 from blackstart.drivers.base import CommandRunner
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.errors import Rejected
-from blackstart.linux.cgroups import DOCKER, CgroupOwner, locate
 from blackstart.model.faults.service_target import service_key
 from blackstart.model.network.address_map import address_map, parse_ip_address
 from blackstart.model.snapshots.facts import HostFacts
 from blackstart.model.snapshots.precondition_facts import LocalMachineFacts
 from blackstart.model.values.ip_addresses import Ip
 from blackstart.pace import paced
+lazy from blackstart.linux.cgroups import DOCKER, CgroupOwner, locate
 
 TIMEOUT_S = paced(30.0)
 DOCKER_UNITS = ("docker.service", "containerd.service", "snap.docker.dockerd.service")

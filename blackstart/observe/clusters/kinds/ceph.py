@@ -15,7 +15,6 @@ from math import ceil, lcm
 from typing import Any, NamedTuple
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
-from blackstart.linux.cgroups import GUEST, locate
 from blackstart.model.repairs.units import start_units
 from blackstart.model.snapshots.cluster import (
     Cluster,
@@ -29,6 +28,7 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.pace import paced_seconds
 from blackstart.runtime.redaction import mask_and_shorten
+lazy from blackstart.linux.cgroups import GUEST, locate
 
 NAME = "ceph"
 _QUERY_S = 10

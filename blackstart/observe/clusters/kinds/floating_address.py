@@ -23,7 +23,7 @@ from blackstart.model.snapshots.cluster import (
 from blackstart.model.snapshots.facts import SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.owners import FUNCTIONS, ServerScriptOutput
-from blackstart.observe.clusters.vrrp import (
+lazy from blackstart.observe.clusters.vrrp import (
     KeepalivedLogState,
     VrrpInstance,
     parse_instances,

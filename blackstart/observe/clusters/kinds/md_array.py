@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, builtin_section
 from blackstart.model.hosts.raid_status import SYNOLOGY, read_arrays
-from blackstart.model.hosts.storage import RaidArray
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
@@ -20,6 +19,7 @@ from blackstart.model.snapshots.cluster import (
     ClusterMemberHealth,
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines
+lazy from blackstart.model.hosts.storage import RaidArray
 
 NAME = "md"
 ARRAYS = builtin_section(

@@ -16,7 +16,6 @@ from blackstart.model.snapshots.cluster import (
     ClusterVisibilityGap,
     FailoverResource,
 )
-from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines
 from blackstart.observe.clusters.owners import ServerScriptOutput
 from blackstart.observe.clusters.replication import (
@@ -27,6 +26,7 @@ from blackstart.observe.clusters.replication import (
     replication_section,
     split_servers,
 )
+lazy from blackstart.observe.clusters.colocated import link_servers
 
 NAME = "mysql"
 OPTION_FILE = "/etc/blackstart/mysql.cnf"

@@ -13,12 +13,6 @@ from typing import Any
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hypervisors.guest_ids import proxmox_cluster_members
 from blackstart.model.hypervisors.proxmox_facts import VOTING_QDEVICE_STATES, ClusterVotes
-from blackstart.model.repairs.proxmox import (
-    clear_ha_error,
-    end_ha_maintenance,
-    force_quorum,
-    retry_failed_replication,
-)
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.cluster import (
     Cluster,
@@ -30,6 +24,12 @@ from blackstart.model.snapshots.cluster import (
 )
 from blackstart.model.snapshots.facts import ProxmoxClusterFacts, SiteFacts
 from blackstart.observe.clusters.kind import ClusterKind, Lines
+lazy from blackstart.model.repairs.proxmox import (
+    clear_ha_error,
+    end_ha_maintenance,
+    force_quorum,
+    retry_failed_replication,
+)
 
 NAME = "proxmox"
 TITLE = "the Proxmox VE cluster"

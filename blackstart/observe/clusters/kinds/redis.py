@@ -17,7 +17,6 @@ from blackstart.model.snapshots.cluster import (
     ClusterMemberHealth,
     ClusterVisibilityGap,
 )
-from blackstart.observe.clusters.colocated import link_servers
 from blackstart.observe.clusters.kind import ClusterKind, Lines, unjudged_cluster
 from blackstart.observe.clusters.owners import ServerScriptOutput
 from blackstart.observe.clusters.replication import (
@@ -29,6 +28,7 @@ from blackstart.observe.clusters.replication import (
     split_servers,
 )
 from blackstart.observe.clusters.software import SENTINEL
+lazy from blackstart.observe.clusters.colocated import link_servers
 
 NAME = "redis"
 ENGINE = "Redis"

@@ -14,7 +14,6 @@ from shlex import quote
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.model.hosts.raid_status import read_pool
-from blackstart.model.hosts.storage import MultiDiskPool
 from blackstart.model.snapshots.cluster import (
     Cluster,
     ClusterDefect,
@@ -22,6 +21,7 @@ from blackstart.model.snapshots.cluster import (
     ClusterMemberHealth,
 )
 from blackstart.observe.clusters.kind import ClusterKind, Lines
+lazy from blackstart.model.hosts.storage import MultiDiskPool
 
 NAME = "zfs"
 _SH = ShellScriptFile(__file__)

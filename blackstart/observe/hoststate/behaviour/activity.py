@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 
-from blackstart.observe.hoststate.behaviour.exposure import fault_of, names_interruption
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
+lazy from blackstart.observe.hoststate.behaviour.exposure import fault_of, names_interruption
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
 
 MAX_INTERVAL_S = 15.0
 """The longest average time between the writes of a steady writer."""

@@ -5,28 +5,28 @@ from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address
 
-from blackstart.observe.hoststate.agent.behaviour_roles import IN_USE_S
-from blackstart.observe.hoststate.behaviour.exposure import was_interrupted
 from blackstart.observe.hoststate.behaviour.model import (
     DOCUMENT_BYTES,
     OutgoingConnection,
     ServiceListener,
 )
-from blackstart.observe.hoststate.behaviour.reconnects import (
+from blackstart.observe.hoststate.behaviour.servers import lost_server_sign
+from blackstart.observe.hoststate.changes_builder import display_name
+from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
+lazy from blackstart.observe.hoststate.agent.behaviour_roles import IN_USE_S
+lazy from blackstart.observe.hoststate.behaviour.exposure import was_interrupted
+lazy from blackstart.observe.hoststate.behaviour.reconnects import (
     POOLED_PORTS,
     SESSION_PORTS,
     with_reconnect_state,
 )
-from blackstart.observe.hoststate.behaviour.servers import lost_server_sign
-from blackstart.observe.hoststate.behaviour.signs import (
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.changes_builder import display_name
-from blackstart.observe.hoststate.model import RANDOM_PORTS, HostState
 
 _WEB_PORTS = frozenset({80, 443, 853, 8080, 8443})
 

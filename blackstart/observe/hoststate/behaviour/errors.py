@@ -3,19 +3,19 @@
 from collections.abc import Iterator
 from itertools import pairwise
 
-from blackstart.observe.hoststate.agent.behaviour_processes import generalise
-from blackstart.observe.hoststate.behaviour.exposure import fault_of, was_exposed
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, LoggedError
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
+from blackstart.observe.hoststate.model import YOUNG_S
+lazy from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+lazy from blackstart.observe.hoststate.behaviour.exposure import fault_of, was_exposed
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     START_S,
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S
-from blackstart.observe.hoststate.model import YOUNG_S
+lazy from blackstart.observe.hoststate.behaviour.templates import digest
 
 LEAST_REPEATS = 3
 SLOWER_S = 5

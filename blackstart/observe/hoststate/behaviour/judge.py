@@ -7,7 +7,6 @@ from typing import Any
 
 from blackstart.model.results.fixes import Fix
 from blackstart.model.results.host_comparison import NOT_RECONNECTED
-from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.behaviour.activity import idle_signs
 from blackstart.observe.hoststate.behaviour.connections import (
     connection_signs,
@@ -24,16 +23,17 @@ from blackstart.observe.hoststate.behaviour.resources import (
     process_signs,
 )
 from blackstart.observe.hoststate.behaviour.servers import named_socket_signs
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.behaviour.silence import silence_signs
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
+from blackstart.observe.hoststate.model import YOUNG_S
+lazy from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     START_S,
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.behaviour.silence import silence_signs
-from blackstart.observe.hoststate.behaviour.templates import digest
-from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
-from blackstart.observe.hoststate.model import YOUNG_S
+lazy from blackstart.observe.hoststate.behaviour.templates import digest
 
 PART = "behaviour"
 _PROVE_RECONNECT = Fix.advice(

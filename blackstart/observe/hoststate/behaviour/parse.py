@@ -3,8 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from blackstart.observe.hoststate.agent.behaviour_logs import MOST_TIMES
-from blackstart.observe.hoststate.behaviour import templates
 from blackstart.observe.hoststate.behaviour.model import (
     HostServiceBehaviour,
     LoggedError,
@@ -14,6 +12,8 @@ from blackstart.observe.hoststate.behaviour.model import (
 from blackstart.observe.hoststate.model import StateReadError
 from blackstart.observe.hoststate.subject_base import HostScriptOutput, UnreadableHostStateError
 from blackstart.runtime.echoes import without_excerpts
+lazy from blackstart.observe.hoststate.agent.behaviour_logs import MOST_TIMES
+lazy from blackstart.observe.hoststate.behaviour import templates
 
 _OUTSIDE_S = 0.7
 

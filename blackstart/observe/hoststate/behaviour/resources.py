@@ -4,13 +4,14 @@ import posixpath
 import re
 from collections.abc import Iterator
 
-from blackstart.observe.hoststate.agent.behaviour_processes import LOG_FILE, generalise
-from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND, WORKER
-from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.agent.walk import SCRATCH
-from blackstart.observe.hoststate.behaviour.exposure import uses_interrupted_mount
 from blackstart.observe.hoststate.behaviour.model import OpenFile
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.agent.behaviour_processes import LOG_FILE, generalise
+lazy from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND, WORKER
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.agent.walk import SCRATCH
+lazy from blackstart.observe.hoststate.behaviour.exposure import uses_interrupted_mount
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     LASTING_S,
     RECENT_S,
     START_S,
@@ -18,7 +19,6 @@ from blackstart.observe.hoststate.behaviour.signs import (
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.model import HostState
 
 FIRST_DESCRIPTORS = 16
 """Among more descriptors than this, a file that is opened later often fills a gap."""

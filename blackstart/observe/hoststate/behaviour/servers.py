@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from blackstart.observe.hoststate.agent.behaviour_processes import SESSION, UNMANAGED
-from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
 from blackstart.observe.hoststate.behaviour.model import OutgoingConnection
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.agent.behaviour_processes import SESSION, UNMANAGED
+lazy from blackstart.observe.hoststate.agent.behaviour_roles import ON_DEMAND
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.model import HostState
 
 
 def lost_server_sign(

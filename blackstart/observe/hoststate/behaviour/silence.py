@@ -10,18 +10,18 @@ from dataclasses import replace
 from itertools import combinations
 
 from blackstart.observe.hoststate.behaviour.activity import IDLE_S
-from blackstart.observe.hoststate.behaviour.history import MAX_EARLIER_COUNTS
 from blackstart.observe.hoststate.behaviour.model import (
     SteadyWriteRate,
     WriteCallCount,
     WriteCountPeriod,
 )
-from blackstart.observe.hoststate.behaviour.signs import (
+from blackstart.observe.hoststate.model import HostState
+lazy from blackstart.observe.hoststate.behaviour.history import MAX_EARLIER_COUNTS
+lazy from blackstart.observe.hoststate.behaviour.signs import (
     EvidenceStrength,
     ServiceBeforeAfter,
     ServiceBehaviourChange,
 )
-from blackstart.observe.hoststate.model import HostState
 
 STARTUP_S = 5.0
 """What a service writes this soon after its start does not show that it works."""

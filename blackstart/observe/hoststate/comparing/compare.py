@@ -30,9 +30,9 @@ from blackstart.observe.hoststate.storage.readers import compare_share_readers
 from blackstart.observe.hoststate.subject_base import HostStateTopic
 from blackstart.observe.hoststate.subjects import SUBJECTS
 from blackstart.observe.hoststate.subjects.clusters import compare_clusters
-from blackstart.observe.hoststate.subjects.custom import custom_subject
 from blackstart.observe.hoststate.subjects.forwarders import compare_forwarders
 from blackstart.observe.hoststate.subjects.previous_boot import check_interrupted_jobs
+lazy from blackstart.observe.hoststate.subjects.custom import custom_subject
 
 __all__ = [
     "HostStateChanges",

@@ -6,15 +6,15 @@ lost mount of its host counts.
 
 from collections.abc import Iterator, Sequence
 
-from blackstart.model.repairs.starts import withhold_start
-from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.agent.volumes import EMPTY
-from blackstart.observe.hoststate.behaviour.blame import peers_of
 from blackstart.observe.hoststate.changes import PROCESS_PARTS, LostNeed, StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
-from blackstart.observe.hoststate.service_fixes import system_units
+lazy from blackstart.model.repairs.starts import withhold_start
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.agent.volumes import EMPTY
+lazy from blackstart.observe.hoststate.behaviour.blame import peers_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.service_fixes import system_units
 
 
 def add_lost_needs(comparison: HostStateChangesBuilder) -> None:

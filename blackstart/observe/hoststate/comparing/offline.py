@@ -9,10 +9,6 @@ from collections.abc import Iterator, Sequence
 from blackstart.linux.dns_zones import is_stock_name
 from blackstart.linux.networks import TUNNEL, is_address, is_loopback
 from blackstart.model.faults.internet_cut import InternetCut
-from blackstart.observe.hoststate.agent.client_network import NOT_SENT
-from blackstart.observe.hoststate.agent.client_plan import HOST
-from blackstart.observe.hoststate.agent.client_targets import is_site_name
-from blackstart.observe.hoststate.behaviour.blame import question_of, upstream_servers
 from blackstart.observe.hoststate.behaviour.connections import is_remote
 from blackstart.observe.hoststate.changes import (
     PROCESS_PARTS,
@@ -23,10 +19,14 @@ from blackstart.observe.hoststate.changes import (
 )
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, OfflineScope
 from blackstart.observe.hoststate.clients.model import NAMES
-from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import BAD_GATEWAY, SERVER_ERROR
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
+lazy from blackstart.observe.hoststate.agent.client_network import NOT_SENT
+lazy from blackstart.observe.hoststate.agent.client_plan import HOST
+lazy from blackstart.observe.hoststate.agent.client_targets import is_site_name
+lazy from blackstart.observe.hoststate.behaviour.blame import question_of, upstream_servers
+lazy from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 
 EXPECTED = "expected offline"
 """The kind of the warning that replaces an expected loss."""

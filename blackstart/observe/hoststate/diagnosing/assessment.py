@@ -4,15 +4,14 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
+from functools import cache
 from typing import Literal
 
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
-from blackstart.model.results.sudo import for_login_of
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
-from blackstart.observe.hoststate.behaviour.blame import has_only_default_ports
 from blackstart.observe.hoststate.changes import (
     ANY_CONTAINER,
     PROCESS_PARTS,
@@ -24,31 +23,30 @@ from blackstart.observe.hoststate.changes import (
 )
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.comparing.compare import compare
-from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
-from blackstart.observe.hoststate.diagnosing.prior_failures import prior_failures
-from blackstart.observe.hoststate.diagnosing.verdict_rows import (
+from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.subjects import SUBJECTS
+from blackstart.observe.hoststate.subjects.workloads import NODE
+lazy from blackstart.model.results.sudo import for_login_of
+lazy from blackstart.observe.hoststate.behaviour.blame import has_only_default_ports
+lazy from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
+lazy from blackstart.observe.hoststate.diagnosing.prior_failures import prior_failures
+lazy from blackstart.observe.hoststate.diagnosing.verdict_rows import (
     dns_clients,
     dns_servers,
     missing_items,
 )
-from blackstart.observe.hoststate.guests.stopped import FAILED_START
-from blackstart.observe.hoststate.losses.grouping import (
+lazy from blackstart.observe.hoststate.guests.stopped import FAILED_START
+lazy from blackstart.observe.hoststate.losses.grouping import (
     RegressionCauseGroup,
     group_by_cause,
     owner_of,
     repeats_loss,
 )
-from blackstart.observe.hoststate.losses.logs import explain, relevant_lines, with_error_text
-from blackstart.observe.hoststate.model import HostState
-from blackstart.observe.hoststate.subjects import SUBJECTS
-from blackstart.observe.hoststate.subjects.workloads import NODE
+lazy from blackstart.observe.hoststate.losses.logs import explain, relevant_lines, with_error_text
 
 EVIDENCE_LINES = 12
 _EXPLANATORY: tuple[str, ...] = ("edited", "edit_times", "killed", "programs", "snaps")
 """The parts that only explain other losses, or give warnings."""
-_KINDS = {"guests": "guest", "clusters": "cluster"} | {
-    part.name: part.counts[0] for part in SUBJECTS if part.counts
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -408,7 +406,9 @@ def _count_by_kind(problems: Iterable[StateRegression]) -> Counter[str]:
             items.add(("units" if key == problem.owner else "containers", "", key))
         if inner := problem.inner:
             items.add((inner.part, name, inner.subject.partition("#")[0]))
-    return Counter(_KINDS[part] for part, _, name in items if name and part in _KINDS)
+    return Counter(
+        _kinds_by_part()[part] for part, _, name in items if name and part in _kinds_by_part()
+    )
 
 
 def _with_finality(
@@ -495,3 +495,9 @@ def assess_in_place(
     """Compare two states of a real host, by the rules and tolerances of its inventory."""
     rules = rules_for(inventory, host)
     return assess(host, before, after, rules, tolerate=inventory.tolerate, today=today)
+
+
+@cache
+def _kinds_by_part() -> dict[str, str]:
+    counted = {subject.name: subject.counts[0] for subject in SUBJECTS if subject.counts}
+    return {"guests": "guest", "clusters": "cluster"} | counted

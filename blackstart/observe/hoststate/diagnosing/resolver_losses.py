@@ -4,12 +4,12 @@ from collections.abc import Iterable, Iterator
 
 from blackstart.model.site.census import to_label
 from blackstart.model.values.observed import Record
-from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.clients import model as clients
-from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.diagnosing.verdict_rows import lost_resolver
+lazy from blackstart.observe.hoststate.agent.client_plan import HOST
+lazy from blackstart.observe.hoststate.clients.site import site_resolvers
+lazy from blackstart.observe.hoststate.diagnosing.verdict_rows import lost_resolver
 
 
 class DnsRegression(Record):

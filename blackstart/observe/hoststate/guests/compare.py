@@ -3,12 +3,12 @@
 from collections import Counter
 
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.guests.boot import compare_boot
-from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
 from blackstart.observe.hoststate.guests.model import GuestState, HypervisorState, guest_of_process
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
-from blackstart.observe.hoststate.guests.stopped import compare_stopped
 from blackstart.observe.hoststate.model import HostState, StateReadErrorKind
+lazy from blackstart.observe.hoststate.guests.boot import compare_boot
+lazy from blackstart.observe.hoststate.guests.inside import Compare, compare_inside
+lazy from blackstart.observe.hoststate.guests.stopped import compare_stopped
 
 
 def guests_of(state: HostState) -> dict[str, GuestState]:

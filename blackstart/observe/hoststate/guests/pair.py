@@ -5,8 +5,8 @@ from typing import Any
 
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.guests.commands import on_its_node
 from blackstart.observe.hoststate.guests.model import GuestState
+lazy from blackstart.observe.hoststate.guests.commands import on_its_node
 
 PART = "guests"
 

@@ -4,7 +4,7 @@ import re
 
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
 
 _EMULATOR = re.compile(r"kvm|qemu-(system.*|kvm)")
 _CONSOLE_PORT = re.compile(r"5[79]\d\d/tcp")

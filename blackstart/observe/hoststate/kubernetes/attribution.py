@@ -10,14 +10,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import PurePosixPath
 
-from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.kubernetes.entry_points import DELETED, POD_NETWORK
 from blackstart.observe.hoststate.kubernetes.model import KubernetesState, is_platform
 from blackstart.observe.hoststate.model import ServiceProbeRequest
 from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
 from blackstart.observe.hoststate.subjects.workloads import PART, is_retired, may_be_deliberate
+lazy from blackstart.observe.hoststate.behaviour.blame import question_of
+lazy from blackstart.observe.hoststate.kubernetes.entry_points import DELETED, POD_NETWORK
 
 _UNREACHED = ("timed out", "connection refused", "no route to host", "502", "503", "504")
 

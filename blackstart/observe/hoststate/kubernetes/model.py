@@ -7,9 +7,9 @@ from collections.abc import Iterator
 
 from pydantic import Field
 
-from blackstart.model.repairs.workloads import kubectl_needs_root, restart_workload
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.repairs.workloads import kubectl_needs_root, restart_workload
 
 ENGINE = "kubernetes"
 """The engine of a pod's container in a host's state."""

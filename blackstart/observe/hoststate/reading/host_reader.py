@@ -15,9 +15,6 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.clusters.script import cluster_sections
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.json_types import AgentRequest, ClientsRequest
-from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
-from blackstart.observe.hoststate.clients.paths import routed_networks
-from blackstart.observe.hoststate.clients.servers import side_addresses
 from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -41,15 +38,18 @@ from blackstart.observe.hoststate.subjects import SOFTWARE, SUBJECTS
 from blackstart.observe.hoststate.subjects.addresses import parse_routing_entries
 from blackstart.observe.hoststate.subjects.answers import is_comparable
 from blackstart.observe.hoststate.subjects.clusters import known_kinds
-from blackstart.observe.hoststate.subjects.custom import custom_subject
 from blackstart.observe.hoststate.subjects.firewall import blocked_ports
 from blackstart.observe.hoststate.subjects.previous_boot import EDITED, killed_section
 from blackstart.observe.hoststate.subjects.units import lacks_systemd, section_without_idle_units
-from blackstart.observe.hoststate.subjects.unsaved_changes import parse_unsaved_changes
 from blackstart.observe.hoststate.subjects.workloads import needs_probe
 from blackstart.pace import paced, timeout_factor
 from blackstart.runtime.redaction import mask_and_shorten
-from blackstart.secrets import resolve_path
+lazy from blackstart.observe.hoststate.behaviour.history import groups_by_owner, with_history
+lazy from blackstart.observe.hoststate.clients.paths import routed_networks
+lazy from blackstart.observe.hoststate.clients.servers import side_addresses
+lazy from blackstart.observe.hoststate.subjects.custom import custom_subject
+lazy from blackstart.observe.hoststate.subjects.unsaved_changes import parse_unsaved_changes
+lazy from blackstart.secrets import resolve_path
 
 MAX_BYTES = 4 << 20
 """The output limit: a quarter of qemu-guest-agent's. A typical server prints about 300 KiB."""

@@ -12,14 +12,6 @@ from blackstart.observe.hoststate.agent.json_types import (
     PodContainer,
     Question,
 )
-from blackstart.observe.hoststate.kubernetes.entry_points import (
-    DELETED,
-    POD_NETWORK,
-    KubernetesNetwork,
-    PodNetworkEndpoint,
-    find_entry_points,
-    unrequested_routes,
-)
 from blackstart.observe.hoststate.kubernetes.model import ENGINE, KubernetesState
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -30,6 +22,14 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.reading.agent_runner import RemoteAgentRunner
 from blackstart.pace import paced, timeout_factor
+lazy from blackstart.observe.hoststate.kubernetes.entry_points import (
+    DELETED,
+    POD_NETWORK,
+    KubernetesNetwork,
+    PodNetworkEndpoint,
+    find_entry_points,
+    unrequested_routes,
+)
 
 PROBE = "blackstart.observe.hoststate.kubernetes.probe"
 API_S = paced(20.0)

@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping, Sequence
 
-from blackstart.model.hosts.units import mount_unit
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage.health import READ_ONLY
-from blackstart.observe.hoststate.storage.repair import repair_advice
-from blackstart.observe.hoststate.storage.users import users_of
+lazy from blackstart.model.hosts.units import mount_unit
+lazy from blackstart.observe.hoststate.storage.repair import repair_advice
+lazy from blackstart.observe.hoststate.storage.users import users_of
 
 DAMAGED = "damaged"
 """The ``StateRegression.kind`` of a file system that the kernel has stopped."""

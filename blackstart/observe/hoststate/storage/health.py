@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
-from blackstart.linux.mounts import MountInfoEntry
-from blackstart.model.hosts.fstab import DISK
 from blackstart.observe.hoststate.model import Ext4Errors
 from blackstart.observe.hoststate.subject_base import Lines, lines_with_tag
 from blackstart.pace import paced_seconds
+lazy from blackstart.linux.mounts import MountInfoEntry
+lazy from blackstart.model.hosts.fstab import DISK
 
 ABORTED = "the kernel has aborted its journal"
 READ_ONLY = "the kernel has made it read-only"

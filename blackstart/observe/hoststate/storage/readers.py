@@ -6,14 +6,14 @@ files. The files return at its next scan, but playlists and ratings do not.
 
 from collections.abc import Collection, Iterator
 
-from blackstart.linux.mounts import PROTOCOL_OF_TYPE
-from blackstart.observe.hoststate.agent.behaviour_processes import generalise
-from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.behaviour.templates import digest
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.fault_window import CLOCK_ERROR_S, FaultWindow
 from blackstart.observe.hoststate.model import HostState, ServiceDirectoryState
-from blackstart.observe.hoststate.storage.users import users_of
+lazy from blackstart.linux.mounts import PROTOCOL_OF_TYPE
+lazy from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.behaviour.templates import digest
+lazy from blackstart.observe.hoststate.storage.users import users_of
 
 
 def fails_during_outage(fstype: str, options: Collection[str]) -> bool:

@@ -14,9 +14,9 @@ from blackstart.model.network.routes import RoutingEntry, parse_route, parse_rul
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.clusters.kinds.bond import INTERFACES
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.clients.routing_fixes import address_fix, route_fix
 from blackstart.observe.hoststate.model import AddressInterfaceInfo
 from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup, Lines
+lazy from blackstart.observe.hoststate.clients.routing_fixes import address_fix, route_fix
 
 IPV6_DEFAULT = "default (IPv6)"
 SECONDARY = "secondary"

@@ -17,7 +17,6 @@ from blackstart.linux.dns_zones import is_stock_name
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.agent.web import SETUP_PATH
-from blackstart.observe.hoststate.behaviour.supervised import describe_server
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import (
     HostState,
@@ -32,11 +31,12 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
-from blackstart.observe.hoststate.subjects.dynamic_names import (
+lazy from blackstart.observe.hoststate.behaviour.supervised import describe_server
+lazy from blackstart.observe.hoststate.subjects.dynamic_names import (
     compare_dynamic_names,
     may_be_updated,
 )
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 FROM_OUTSIDE = " from the network"
 """Ends the id of a question that this computer sends."""

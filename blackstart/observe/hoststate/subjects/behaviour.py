@@ -1,10 +1,8 @@
 """The behaviour of services, which ``observe.hoststate.behaviour`` judges."""
 
-from blackstart.observe.hoststate.behaviour.blame import blame, databases_behind
 from blackstart.observe.hoststate.behaviour.judge import PART, judge_services
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour
 from blackstart.observe.hoststate.behaviour.parse import parse_behaviour
-from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subject_base import (
@@ -13,8 +11,10 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicGroup,
 )
 from blackstart.observe.hoststate.subjects.answers import SERVER_ERROR
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
+lazy from blackstart.observe.hoststate.behaviour.blame import blame, databases_behind
+lazy from blackstart.observe.hoststate.behaviour.signs import ServiceBeforeAfter
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 
 def _compare_behaviour(

@@ -10,17 +10,7 @@ from blackstart.drivers.sections import shell_section
 from blackstart.linux import resolvers
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
-from blackstart.observe.hoststate.clients.isolation import is_configurable_in_copy, restrict_to_copy
 from blackstart.observe.hoststate.clients.model import NAMES, PART, HostConnectivityState
-from blackstart.observe.hoststate.clients.names import compare_names
-from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
-from blackstart.observe.hoststate.clients.paths import (
-    accept_replaced_routes,
-    compare_link_mtus,
-    compare_paths,
-)
-from blackstart.observe.hoststate.clients.servers import compare_servers, explain_refused_networks
 from blackstart.observe.hoststate.model import NOT_READ, StateReadError
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
@@ -29,8 +19,24 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicGroup,
     UnreadableHostStateError,
 )
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 from blackstart.observe.hoststate.subjects.ports import lasting_listeners
+lazy from blackstart.observe.hoststate.clients.internet import attribute_failed_recursion
+lazy from blackstart.observe.hoststate.clients.isolation import (
+    is_configurable_in_copy,
+    restrict_to_copy,
+)
+lazy from blackstart.observe.hoststate.clients.names import compare_names
+lazy from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
+lazy from blackstart.observe.hoststate.clients.paths import (
+    accept_replaced_routes,
+    compare_link_mtus,
+    compare_paths,
+)
+lazy from blackstart.observe.hoststate.clients.servers import (
+    compare_servers,
+    explain_refused_networks,
+)
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 _FIX = (
     "ls -l /etc/resolv.conf  # if the change is not intended, "

@@ -8,7 +8,6 @@ from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
     DIGEST_DIGITS,
@@ -25,12 +24,17 @@ from blackstart.observe.hoststate.subject_base import (
     seconds_since,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.container_fixes import (
+lazy from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
+lazy from blackstart.observe.hoststate.subjects.container_fixes import (
     podman_cause_and_fix,
     restart_policy_fix,
 )
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
-from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+lazy from blackstart.observe.hoststate.subjects.restarts import (
+    ServiceRestartCount,
+    observed_s,
+    uptime_s,
+)
 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""

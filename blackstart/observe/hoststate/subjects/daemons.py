@@ -9,7 +9,7 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
-from blackstart.observe.hoststate.subjects.boot_jobs import programs_of_jobs
+lazy from blackstart.observe.hoststate.subjects.boot_jobs import programs_of_jobs
 
 
 def _compare_daemons(

@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import DatabaseContents, DatabaseServer
 from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
 
 LEAST_KEYS = 5
 """Fewer keys may be locks or queue entries."""

@@ -6,9 +6,7 @@ Deleting a cron job is not a loss.
 import shlex
 from collections.abc import Iterator, Mapping
 
-from blackstart.linux.mounts import is_remote
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import ScheduledJobFiles
 from blackstart.observe.hoststate.subject_base import (
@@ -16,6 +14,8 @@ from blackstart.observe.hoststate.subject_base import (
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
+lazy from blackstart.linux.mounts import is_remote
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
 
 Jobs = Mapping[str, ScheduledJobFiles]
 

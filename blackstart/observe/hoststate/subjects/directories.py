@@ -5,15 +5,10 @@ import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from blackstart.linux.mounts import is_remote
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.mounts import is_below
-from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.kubernetes.model import ENGINE
 from blackstart.observe.hoststate.model import ServiceDirectoryState
-from blackstart.observe.hoststate.service_fixes import restart_fix
-from blackstart.observe.hoststate.storage.repair import rebind_advice, remount_advice
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
@@ -24,6 +19,11 @@ from blackstart.observe.hoststate.subjects.databases import (
     missing_volume,
     volume_advice,
 )
+lazy from blackstart.linux.mounts import is_remote
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.agent.walk import MOST_DATABASES
+lazy from blackstart.observe.hoststate.service_fixes import restart_fix
+lazy from blackstart.observe.hoststate.storage.repair import rebind_advice, remount_advice
 
 LATE_MOUNT = "late mount"
 """The kind of a loss whose owner started before a mount that is now present."""

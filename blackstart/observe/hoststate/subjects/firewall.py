@@ -12,8 +12,15 @@ from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.networks import ENGINE_BRIDGE
-from blackstart.model.firewall.advice import save_chain_advice
-from blackstart.model.firewall.connections import (
+from blackstart.model.results.fixes import Fix
+from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
+from blackstart.observe.hoststate.model import FirewallState, HostState
+from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup
+from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
+from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
+from blackstart.observe.hoststate.subjects.ports import is_forwarded, lasting_listeners
+lazy from blackstart.model.firewall.advice import save_chain_advice
+lazy from blackstart.model.firewall.connections import (
     ANY_ADDRESS,
     INTERNET,
     MOST_SOURCES,
@@ -21,27 +28,20 @@ from blackstart.model.firewall.connections import (
     ServerSocket,
     named_addresses,
 )
-from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
-from blackstart.model.firewall.rules import ACCEPT, DROP, FirewallPacket, ruleset_verdicts
-from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
-from blackstart.observe.hoststate.model import FirewallState, HostState
-from blackstart.observe.hoststate.subject_base import HostStateTopic, HostStateTopicGroup
-from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
-from blackstart.observe.hoststate.subjects.answers import FROM_OUTSIDE, is_comparable
-from blackstart.observe.hoststate.subjects.firewall_engines import (
+lazy from blackstart.model.firewall.listing import SINGLE_BAN, filters_input, read_ruleset
+lazy from blackstart.model.firewall.rules import ACCEPT, DROP, FirewallPacket, ruleset_verdicts
+lazy from blackstart.observe.hoststate.subjects.firewall_engines import (
     is_docker_rule,
     needs_podman_network,
 )
-from blackstart.observe.hoststate.subjects.firewall_fixes import (
+lazy from blackstart.observe.hoststate.subjects.firewall_fixes import (
     DOCKER_RULES_ADVICE,
     docker_rules_cause_and_fix,
     lost_rule_advice,
     opens_port,
     with_order_advice,
 )
-from blackstart.observe.hoststate.subjects.firewall_rules import NAT, parse_firewall
-from blackstart.observe.hoststate.subjects.ports import is_forwarded, lasting_listeners
+lazy from blackstart.observe.hoststate.subjects.firewall_rules import NAT, parse_firewall
 
 UNITS = (
     *("nftables.service", "netfilter-persistent.service", "iptables.service", "ufw.service"),

@@ -6,14 +6,14 @@ port 53 of another machine.
 
 from collections.abc import Sequence
 
-from blackstart.model.repairs.maas import set_upstream_dns
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.client_network import NOT_SENT
-from blackstart.observe.hoststate.agent.dns_bind import MAAS
-from blackstart.observe.hoststate.behaviour.supervised import describe_server
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.model import ServiceProbeExchange
+lazy from blackstart.model.repairs.maas import set_upstream_dns
+lazy from blackstart.observe.hoststate.agent.client_network import NOT_SENT
+lazy from blackstart.observe.hoststate.agent.dns_bind import MAAS
+lazy from blackstart.observe.hoststate.behaviour.supervised import describe_server
 
 
 def compare_forwarders(comparison: HostStateChangesBuilder) -> None:

@@ -4,8 +4,6 @@ import re
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, only_if_installed, shell_section
-from blackstart.model.firewall.listing import filters_input
-from blackstart.model.repairs.sysctl import persist_sysctl_fix
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import RANDOM_PORTS
 from blackstart.observe.hoststate.subject_base import (
@@ -15,7 +13,9 @@ from blackstart.observe.hoststate.subject_base import (
     Lines,
 )
 from blackstart.observe.hoststate.subjects.addresses import TRANSIENT_INTERFACE
-from blackstart.observe.hoststate.subjects.firewall_engines import forwarded_only_for_podman
+lazy from blackstart.model.firewall.listing import filters_input
+lazy from blackstart.model.repairs.sysctl import persist_sysctl_fix
+lazy from blackstart.observe.hoststate.subjects.firewall_engines import forwarded_only_for_podman
 
 _SWITCHES = {
     "net/ipv4/ip_forward": "0",

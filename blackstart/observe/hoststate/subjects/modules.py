@@ -4,7 +4,6 @@ import re
 
 from blackstart.drivers.sections import ShellScriptFile, shell_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.values.versions import version_series
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, KernelModule, KernelModules, module_name
 from blackstart.observe.hoststate.subject_base import (
@@ -13,6 +12,7 @@ from blackstart.observe.hoststate.subject_base import (
     Lines,
     lines_with_tag,
 )
+lazy from blackstart.model.values.versions import version_series
 
 _SH = ShellScriptFile(__file__)
 _HELPERS = ("kernel/arch/", "kernel/crypto/", "kernel/lib/")

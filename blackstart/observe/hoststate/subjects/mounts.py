@@ -8,21 +8,21 @@ import shlex
 from collections.abc import Mapping
 
 from blackstart.drivers.sections import ScriptSectionOutput, ShellScriptFile, shell_section
-from blackstart.linux.mounts import is_remote, parse_mountinfo
-from blackstart.model.hosts.fstab import DISK
-from blackstart.model.hosts.units import mount_unit
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import MountedFilesystemState
 from blackstart.observe.hoststate.storage import health
 from blackstart.observe.hoststate.storage.failures import add_failures
-from blackstart.observe.hoststate.storage.lost_mounts import explain_lost_mount
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicGroup,
 )
+lazy from blackstart.linux.mounts import is_remote, parse_mountinfo
+lazy from blackstart.model.hosts.fstab import DISK
+lazy from blackstart.model.hosts.units import mount_unit
+lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.storage.lost_mounts import explain_lost_mount
 
 _OTHER_TYPES = re.compile(
     r"zfs|iso9660|udf|tmpfs|autofs|fuse(\.(?!lxcfs|gvfs|portal|snapfuse|fuse-overlayfs).*)?"

@@ -9,14 +9,14 @@ from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder, display_name
 from blackstart.observe.hoststate.model import NetworkMountState
-from blackstart.observe.hoststate.storage.repair import remount_advice
-from blackstart.observe.hoststate.storage.users import users_of
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
+lazy from blackstart.observe.hoststate.storage.repair import remount_advice
+lazy from blackstart.observe.hoststate.storage.users import users_of
 
 
 def _parse_network_mounts(output: HostScriptOutput) -> dict[str, NetworkMountState]:

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 
 from blackstart.drivers.sections import ShellScriptFile, builtin_section, shell_section
 from blackstart.model.results.fixes import Fix
-from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import InstalledPackageState
@@ -15,6 +14,7 @@ from blackstart.observe.hoststate.subject_base import (
     Lines,
     UnreadableHostStateError,
 )
+lazy from blackstart.model.values.versions import version_sort_key
 
 _SH = ShellScriptFile(__file__)
 _ABSENT = ("not-installed", "config-files")

@@ -6,7 +6,6 @@ from typing import Any
 
 from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
 from blackstart.model.values.ip_addresses import parse_proc_net_address
-from blackstart.model.values.versions import version_sort_key
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import (
@@ -23,8 +22,9 @@ from blackstart.observe.hoststate.subject_base import (
     lines_with_tag,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.boot_jobs import boot_job_advice, job_after_boot
 from blackstart.observe.hoststate.subjects.units import should_stay_active, starts_only_masked_units
+lazy from blackstart.model.values.versions import version_sort_key
+lazy from blackstart.observe.hoststate.subjects.boot_jobs import boot_job_advice, job_after_boot
 
 _SH = ShellScriptFile(__file__)
 _SOCKET = re.compile(r"(tcp|udp)6?: *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ (0A|07) ")

@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from glob import escape
 from typing import Any
 
-from blackstart.observe.hoststate.agent.sockets import EVERYONE
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import HostState, UnixSocket
-from blackstart.observe.hoststate.service_fixes import has_boot_settled
 from blackstart.observe.hoststate.subject_base import (
     HostStateTopic,
     HostStateTopicFlag,
     HostStateTopicGroup,
 )
-from blackstart.observe.hoststate.subjects.unsaved_changes import group_access_advice
+lazy from blackstart.observe.hoststate.agent.sockets import EVERYONE
+lazy from blackstart.observe.hoststate.service_fixes import has_boot_settled
+lazy from blackstart.observe.hoststate.subjects.unsaved_changes import group_access_advice
 
 _EFFECTS = ("answers", "behaviour", "directories")
 """The parts in which a client shows that it cannot connect."""

@@ -2,7 +2,6 @@
 
 from blackstart.drivers.sections import ShellScriptFile, builtin_section
 from blackstart.linux.virtualisation import SET_CONTAINER_TYPE
-from blackstart.model.values.versions import kernel_key
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import OsVersion
 from blackstart.observe.hoststate.subject_base import (
@@ -12,6 +11,7 @@ from blackstart.observe.hoststate.subject_base import (
     Lines,
     lines_with_tag,
 )
+lazy from blackstart.model.values.versions import kernel_key
 
 _SH = ShellScriptFile(__file__)
 

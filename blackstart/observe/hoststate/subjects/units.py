@@ -19,18 +19,11 @@ from blackstart.linux.systemd import (
     quote_units,
     relative_timer_interval,
 )
-from blackstart.model.hosts.units import expand_unit_specifiers, is_named_timer
-from blackstart.model.repairs.drop_ins import start_timer_at_boot
 from blackstart.model.repairs.units import SETUP_COMMAND, as_user, enable_linger, sets_up_host
 from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, LOOP, SystemdState, SystemdUnit
-from blackstart.observe.hoststate.service_fixes import enable_fix, has_boot_settled, system_units
-from blackstart.observe.hoststate.storage.automounts import (
-    add_failed_automount,
-    is_retried_on_access,
-)
 from blackstart.observe.hoststate.subject_base import (
     HostScriptOutput,
     HostStateTopic,
@@ -42,14 +35,25 @@ from blackstart.observe.hoststate.subject_base import (
     seconds_since,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.restarts import (
+lazy from blackstart.model.hosts.units import expand_unit_specifiers, is_named_timer
+lazy from blackstart.model.repairs.drop_ins import start_timer_at_boot
+lazy from blackstart.observe.hoststate.service_fixes import (
+    enable_fix,
+    has_boot_settled,
+    system_units,
+)
+lazy from blackstart.observe.hoststate.storage.automounts import (
+    add_failed_automount,
+    is_retried_on_access,
+)
+lazy from blackstart.observe.hoststate.subjects.restarts import (
     RESTARTED,
     ServiceRestartCount,
     observed_s,
     restart_gaps,
     uptime_s,
 )
-from blackstart.observe.hoststate.subjects.timer_jobs import add_failed_job
+lazy from blackstart.observe.hoststate.subjects.timer_jobs import add_failed_job
 
 _SH = ShellScriptFile(__file__)
 _PROPERTIES = (

@@ -6,7 +6,6 @@ from typing import Any
 
 from blackstart.drivers.kubectl import find_kubectl
 from blackstart.drivers.sections import ShellScriptFile, shell_section
-from blackstart.model.repairs.workloads import uncordon_node
 from blackstart.model.results.fixes import Fix
 from blackstart.model.values.printable import printable
 from blackstart.observe.hoststate.changes import StateRegression
@@ -25,8 +24,13 @@ from blackstart.observe.hoststate.subject_base import (
     Lines,
     status_command,
 )
-from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, observed_s, uptime_s
 from blackstart.runtime.redaction import mask_log_line, quote_log
+lazy from blackstart.model.repairs.workloads import uncordon_node
+lazy from blackstart.observe.hoststate.subjects.restarts import (
+    ServiceRestartCount,
+    observed_s,
+    uptime_s,
+)
 
 PART = "workloads"
 NODE, RESTARTED = "node", "restarted"

@@ -16,20 +16,20 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from blackstart.model.hosts.units import mount_unit
 from blackstart.model.outages.service_outages import HostOutages, ServiceOutage
 from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.guests.compare import guests_of
 from blackstart.observe.hoststate.guests.model import GuestState
-from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.subjects.answers import is_comparable
-from blackstart.observe.hoststate.subjects.owners import may_be_stopped
-from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, uptime_s
 from blackstart.observe.hoststate.subjects.units import should_stay_active
 from blackstart.observe.hoststate.subjects.workloads import RESTARTED
+lazy from blackstart.model.hosts.units import mount_unit
+lazy from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
+lazy from blackstart.observe.hoststate.subjects.owners import may_be_stopped
+lazy from blackstart.observe.hoststate.subjects.restarts import ServiceRestartCount, uptime_s
 
 _PLUMBING = re.compile(r"(systemd-|dbus|polkit|user[@-]|blackstart-|.*getty|.*wait-online).*")
 _PROCESSES = ("units", "user_units", "containers")

@@ -15,9 +15,9 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.model.values.observed import Record
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
-from blackstart.verify.automation.watch.timing import format_time
+lazy from blackstart.runtime.permissions import private_directory, write_private
+lazy from blackstart.verify.automation.watch.timing import format_time
 
 FORMAT = 6
 """Format 1 has no ``boots``. In format 2, findings have no ``origin``, ``path`` or ``services``.

@@ -11,7 +11,6 @@ import pytest
 from blackstart.drills.faults.base import ONLY_BY_NAME, SWITCHES
 from blackstart.drills.safety.guard import NOT_FOR_TWINS, ON_TWINS, guard_names, run_guards
 from blackstart.drills.safety.guards.base import (
-    IN_MEMORY,
     PermissionRefusalMessage,
     SafetyGuardApproval,
     SafetyGuardResult,
@@ -20,8 +19,7 @@ from blackstart.drills.safety.guards.consent import TOLERATED_S, clock_is_behind
 from blackstart.drills.safety.guards.etc_pve import CLOCKS_APART_S
 from blackstart.drills.safety.guards.practised import count_watched_passes
 from blackstart.drills.safety.guards.switches import is_switch_proven
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import IN_MEMORY, PLANNED, DrillJournal
 from blackstart.drills.safety.options import GateResult
 from blackstart.drivers.base import CommandResult
 from blackstart.model.results.cause import FindingRootCause

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from blackstart.drills.safety.journal import (
+    PLANNED,
     DrillJournal,
     journals,
     read,
@@ -15,7 +16,6 @@ from blackstart.drills.safety.journal import (
 from blackstart.drills.safety.open_drills import read_open_drills, register_open_drill
 from blackstart.drills.safety.open_faults import (
     CLOSED,
-    PLANNED,
     find_open_faults,
     open_faults,
     open_faults_of_other_sites,

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import CLOSED, PLANNED, open_faults
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
+from blackstart.drills.safety.open_faults import CLOSED, open_faults
 from blackstart.errors import JournalError
 from blackstart.model.faults.deadman import DeadManTimer
 from blackstart.practice.simulation.failure_modes import SimulatedFailures

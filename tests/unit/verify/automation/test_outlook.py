@@ -12,8 +12,7 @@ import pytest
 
 from blackstart.copies.rehearsal.model import RehearsalPlan, RestoreBatch
 from blackstart.drills.faults.base import PLAN, FaultPlan, FaultReversibility
-from blackstart.drills.safety.journal import DrillJournal
-from blackstart.drills.safety.open_faults import PLANNED
+from blackstart.drills.safety.journal import PLANNED, DrillJournal
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock

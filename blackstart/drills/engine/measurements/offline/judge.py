@@ -8,8 +8,6 @@ from itertools import filterfalse
 
 from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.measurements.offline.names import ADD_RECORD, MAX_NAMES, HostNames
-from blackstart.drills.engine.measurements.offline.pages import page_warnings
-from blackstart.drills.engine.measurements.offline.targets import local_subjects
 from blackstart.drills.invariants import came_back
 from blackstart.errors import DriverError
 from blackstart.model.faults.internet_cut import InternetCut
@@ -24,10 +22,12 @@ from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.comparing.offline import EXPECTED, EXPECTED_REQUEST
-from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.losses.grouping import owner_of
-from blackstart.observe.hoststate.losses.logs import with_new_error
+lazy from blackstart.drills.engine.measurements.offline.pages import page_warnings
+lazy from blackstart.drills.engine.measurements.offline.targets import local_subjects
+lazy from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
+lazy from blackstart.observe.hoststate.losses.grouping import owner_of
+lazy from blackstart.observe.hoststate.losses.logs import with_new_error
 
 NO_RETRY = ", and does not retry"
 Services = tuple[tuple[str, str], ...]

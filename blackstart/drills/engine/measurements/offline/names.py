@@ -17,12 +17,12 @@ from blackstart.linux.dns_zones import is_stock_name
 from blackstart.linux.networks import is_address
 from blackstart.model.faults.internet_cut import InternetCut
 from blackstart.model.results.fixes import Fix
-from blackstart.observe.hoststate.agent.client_names import NAME
-from blackstart.observe.hoststate.agent.client_targets import is_site_name
-from blackstart.observe.hoststate.behaviour.blame import upstream_hosts
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.clients.model import ClientConnectivity
 from blackstart.observe.hoststate.model import HostState, ServiceProbeExchange
+lazy from blackstart.observe.hoststate.agent.client_names import NAME
+lazy from blackstart.observe.hoststate.agent.client_targets import is_site_name
+lazy from blackstart.observe.hoststate.behaviour.blame import upstream_hosts
 
 PART = "names"
 MAX_NAMES = 3

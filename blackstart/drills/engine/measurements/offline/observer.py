@@ -16,12 +16,8 @@ from blackstart.drills.engine.duration_limit import GRACE_S, FaultDurationLimit
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.offline.judge import OfflineJudge
 from blackstart.drills.engine.measurements.offline.names import HostNames
-from blackstart.drills.engine.measurements.offline.restarts import BrokenServiceRestarter
-from blackstart.drills.engine.measurements.offline.targets import declared_losses
-from blackstart.drills.faults.internet.bypass import find_bypassing
 from blackstart.drills.faults.internet.steps import EXPIRY_S, CutInternetStep
 from blackstart.drills.faults.planned_undo import undo_host
-from blackstart.drills.faults.registry import changes_of
 from blackstart.drills.faults.reminder import wait_reporter
 from blackstart.drills.faults.restore.status import read_statuses
 from blackstart.drills.faults.restore.steps import restore_steps
@@ -34,14 +30,18 @@ from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.results.verdict import Judgement
 from blackstart.model.site.hosting import node_of
 from blackstart.observe.hoststate.changes_builder import OfflineScope
-from blackstart.observe.hoststate.clients.site import site_resolvers
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-from blackstart.observe.hoststate.losses.logs import read_failure_reason, read_logs
 from blackstart.observe.hoststate.reading.agent_runner import TIMEOUT_S as AGENT_TIMEOUT_S
 from blackstart.observe.hoststate.reading.host_reader import READ_S
-from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
-from blackstart.observe.services.collect import read_services
 from blackstart.observe.services.model import HostServices
+lazy from blackstart.drills.engine.measurements.offline.restarts import BrokenServiceRestarter
+lazy from blackstart.drills.engine.measurements.offline.targets import declared_losses
+lazy from blackstart.drills.faults.internet.bypass import find_bypassing
+lazy from blackstart.drills.faults.registry import changes_of
+lazy from blackstart.observe.hoststate.clients.site import site_resolvers
+lazy from blackstart.observe.hoststate.losses.logs import read_failure_reason, read_logs
+lazy from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
+lazy from blackstart.observe.services.collect import read_services
 
 POLL_S = 3.0
 RENEWAL_S = EXPIRY_S / 6
