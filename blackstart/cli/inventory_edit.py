@@ -1,11 +1,9 @@
 """``blackstart inventory allow`` and ``sudo-password``: change one setting of one host."""
 
-import fcntl
 import getpass
 import os
 import re
 import shutil
-import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, date, datetime
@@ -29,6 +27,7 @@ from blackstart.model.site.document import did_you_mean, section
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.encodings import decode
 from blackstart.runtime.directories import sudo_password_directory
+from blackstart.runtime.files import locked, replacing
 from blackstart.runtime.permissions import DIRECTORY, private_directory, write_private
 from blackstart.runtime.redaction import SHORTEST, register_secret
 from blackstart.runtime.shipped import PACKAGE
@@ -228,9 +227,7 @@ def locked_for_editing(file: Path) -> Iterator[None]:
     """Make other editors of an inventory wait. Saving replaces the file, so lock its directory."""
     with ExitStack() as stack:
         with suppress(OSError):  # the loader reports a missing file, and saving detects a change
-            directory = os.open(file.resolve().parent, os.O_RDONLY)
-            stack.callback(os.close, directory)
-            fcntl.flock(directory, fcntl.LOCK_EX)
+            stack.enter_context(locked(file.resolve(strict=True).parent))
         yield
 
 
@@ -243,7 +240,11 @@ def save_inventory(file: Path, old: bytes, text: str) -> None:
     if file.read_bytes() != old:
         raise OSError(0, "another program has just changed it")
     try:
-        _replace_atomically(file.resolve(), new)
+        with replacing(file.resolve(), 0o600) as stream:
+            status = file.stat()
+            os.fchown(stream.fileno(), status.st_uid, status.st_gid)
+            shutil.copystat(file, stream.name)
+            stream.write(new)
     except PermissionError:  # this user cannot create a file there with that owner and group
         with file.open("r+b") as stream:
             stream.seek(len(old))
@@ -252,18 +253,3 @@ def save_inventory(file: Path, old: bytes, text: str) -> None:
             stream.write(new)
             stream.truncate()
             os.fsync(stream.fileno())
-
-
-def _replace_atomically(file: Path, new: bytes) -> None:
-    status = file.stat()
-    handle, name = tempfile.mkstemp(prefix=f"{file.name}.", dir=file.parent)
-    try:
-        with os.fdopen(handle, "wb") as part:
-            os.fchown(handle, status.st_uid, status.st_gid)
-            shutil.copystat(file, name)
-            part.write(new)
-            part.flush()
-            os.fsync(handle)
-        Path(name).replace(file)
-    finally:
-        Path(name).unlink(missing_ok=True)

@@ -32,6 +32,7 @@ from blackstart.plugin.accounting import (
 )
 from blackstart.plugin.targets import TARGETS
 from blackstart.plugin.together import AROUND_CALL
+from blackstart.runtime.files import replacing
 from blackstart.runtime.redaction import REDACTED, mask, mask_record
 from blackstart.runtime.shipped import shipped_module_name
 lazy from blackstart.checking.accepted_failures import deferring_accepted
@@ -168,10 +169,9 @@ class FindingsPlugin:
         if self._suppressed and session.exitstatus == pytest.ExitCode.OK:
             session.exitstatus = Unproven.exit_code
         if self._file is not None:
-            part = self._file.with_name(self._file.name + ".part")
             text = FINDINGS.dump_json(tuple(self.found), indent=1).decode()
-            part.write_text(f"{mask_record(text)}\n")
-            part.replace(self._file)
+            with replacing(self._file) as file:
+                file.write(f"{mask_record(text)}\n".encode())
 
 
 def _is_distributed(config: pytest.Config) -> bool:

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from blackstart.runtime.files import replacing
 from blackstart.runtime.redaction import mask_record
 
 FILE, DIRECTORY = 0o600, 0o700
@@ -84,15 +85,9 @@ def write_private(path: Path, content: str | bytes, *, verbatim: bool = False) -
     """
     if isinstance(content, str) and not verbatim:
         content = mask_record(content)
-    part = path.with_name(f".{path.name}.part")
-    part.unlink(missing_ok=True)
-    made = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, FILE)
-    with os.fdopen(made, "wb") as file:
-        private_file(made, path.parent)
+    with replacing(path, FILE) as file:
+        private_file(file.fileno(), path.parent)
         file.write(content.encode() if isinstance(content, str) else content)
-        file.flush()
-        os.fsync(made)
-    part.replace(path)
     sync_directory(path.parent)
 
 

@@ -8,13 +8,14 @@ from itertools import chain, count
 from pathlib import Path
 from queue import SimpleQueue
 from stat import S_IMODE
-from threading import Thread, get_native_id
+from threading import Thread
 from types import TracebackType
 from typing import Self, TextIO
 
 import click
 
 from blackstart.errors import UsageError
+from blackstart.runtime.files import replacing
 from blackstart.runtime.redaction import mask_record
 from blackstart.ui.console import EscapingConsole
 
@@ -43,22 +44,11 @@ def write_atomically(
     elif output.exists() and not output.is_file():
         output.write_text(text)
     else:
-        whole = output.resolve()
-        part = whole.with_name(f"{whole.name}.{get_native_id()}.part")  # one for each writer
-        try:
-            part.touch()
-            if whole.exists():
-                part.chmod(S_IMODE(whole.stat().st_mode))
-            elif mode is not None:
-                part.chmod(mode)
-            with part.open("w") as file:
-                file.write(text)
-                file.flush()
-                os.fsync(file.fileno())
-            part.replace(whole)
-        except BaseException:
-            part.unlink(missing_ok=True)
-            raise
+        with replacing(output.resolve()) as file:
+            mode = S_IMODE(output.stat().st_mode) if output.exists() else mode
+            if mode is not None:
+                os.fchmod(file.fileno(), mode)
+            file.write(text.encode())
 
 
 def new_file(name: str) -> Path:

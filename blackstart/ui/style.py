@@ -9,6 +9,8 @@ import matplotlib as mpl
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 from matplotlib.figure import Figure
 
+from blackstart.runtime.files import replacing
+
 # Okabe and Ito's palette for the colour-blind (jfly.uni-koeln.de/color).
 DOWN = "#D55E00"
 MAYBE_DOWN = "#F5C08A"
@@ -47,16 +49,14 @@ def save_svg(figure: Figure, path: Path) -> None:
     """Write an SVG file atomically. It shrinks to fit a narrow window."""
     drawn = BytesIO()
     figure.savefig(drawn, format="svg", dpi=PNG_DPI, metadata={"Date": None})
-    temporary = path.with_name(f".{path.name}.part")
-    temporary.write_bytes(drawn.getvalue().replace(b"<svg ", b"<svg " + SCALING + b" ", 1))
-    temporary.replace(path)
+    with replacing(path) as file:
+        file.write(drawn.getvalue().replace(b"<svg ", b"<svg " + SCALING + b" ", 1))
 
 
 def save(figure: Figure, directory: Path, name: str) -> tuple[Path, Path]:
     """Write NAME.svg and NAME.png, each atomically, and return their paths."""
     svg, png = directory / f"{name}.svg", directory / f"{name}.png"
     save_svg(figure, svg)
-    temporary = png.with_name(f".{png.name}.part")
-    figure.savefig(temporary, format="png", dpi=PNG_DPI, metadata={"Software": None})
-    temporary.replace(png)
+    with replacing(png) as file:
+        figure.savefig(file, format="png", dpi=PNG_DPI, metadata={"Software": None})
     return svg, png

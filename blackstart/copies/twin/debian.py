@@ -1,6 +1,5 @@
 """Unpack Debian's packages into the user's cache. Nothing is installed, and root is not needed."""
 
-import fcntl
 import os
 import re
 import shutil
@@ -11,6 +10,7 @@ from pathlib import Path
 
 from blackstart.pace import paced
 from blackstart.runtime.failures import describe_failure
+from blackstart.runtime.files import locked
 
 SUITE = "trixie"
 FETCH_TIMEOUT_S = paced(900.0)
@@ -52,8 +52,7 @@ def unpack(
     partial = tree.with_suffix(".partial")
     try:
         tree.parent.mkdir(parents=True, exist_ok=True)
-        with (tree.parent / "lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with locked(tree.parent / "lock"):
             if not tree.is_dir():
                 shutil.rmtree(partial, ignore_errors=True)
                 _extract(partial, packages, architecture)

@@ -12,9 +12,9 @@ import stat
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
-lazy import tempfile
 
 from blackstart.errors import UsageError
+from blackstart.runtime.files import replacing
 lazy from blackstart.runtime.permissions import (
     chown_to_sudo_caller,
     sync_directory,
@@ -102,18 +102,10 @@ def read_shared(path: Path) -> str:
 def write_shared(path: Path, text: str) -> None:
     """Write a world-readable file atomically. Raises ``OSError``."""
     create_shared_directory(path.parent)
-    made, name = tempfile.mkstemp(dir=path.parent, prefix=".")
-    try:
-        with os.fdopen(made, "w") as file:
-            file.write(text)
-            file.flush()
-            _set_sticky_mode(made, 0o644)
-            chown_to_sudo_caller(made)
-            os.fsync(made)
-        Path(name).replace(path)
-    except BaseException:
-        Path(name).unlink(missing_ok=True)
-        raise
+    with replacing(path, 0o600) as file:
+        file.write(text.encode())
+        _set_sticky_mode(file.fileno(), 0o644)
+        chown_to_sudo_caller(file.fileno())
     sync_directory(path.parent)
 
 

@@ -8,13 +8,12 @@ in a directory of its own that is renamed when complete, so that an interrupted
 build never leaves a half image.
 """
 
-import fcntl
 import hashlib
 import shlex
 import shutil
 import uuid
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from functools import partial
 from multiprocessing.pool import ThreadPool
@@ -23,6 +22,7 @@ from pathlib import Path
 from blackstart.practice.rack.command import run, stream
 from blackstart.practice.rack.errors import RackError
 from blackstart.practice.rack.phases import Say
+from blackstart.runtime.files import locked
 
 # --- QEMU of the image's own Debian release, unpacked beside the image and run from there. So is
 # OpenIPMI's emulator of a management controller.
@@ -151,19 +151,11 @@ def mirror() -> list[str]:
     return []
 
 
-@contextmanager
-def exclusive(images: Path) -> Iterator[None]:
+def exclusive(images: Path) -> AbstractContextManager[int]:
     """Hold the build lock, so that only one image is built and leftovers can be deleted safely."""
     images.mkdir(parents=True, exist_ok=True)
-    with (images / "lock").open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            raise RackError(
-                "another process is building the image",
-                "wait for that build to finish, then run this again",
-            ) from error
-        yield
+    remedy = "wait for that build to finish, then run this again"
+    return locked(images / "lock", RackError("another process is building the image", remedy))
 
 
 def is_built(cache: Path, more: Sequence[str] = ()) -> bool:

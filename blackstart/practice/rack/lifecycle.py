@@ -1,14 +1,12 @@
 """Starts and stops a rack, and restores its saved state."""
 
-import fcntl
 import json
 import os
 import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from pathlib import Path
 
@@ -33,6 +31,7 @@ from blackstart.practice.rack.errors import RackError, RackMachineError, RackPre
 from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.record import ProcessIdentity, RunningRackRecord
 from blackstart.practice.rack.topology import TOPOLOGIES, RackTopology
+from blackstart.runtime.files import locked
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.location import give_to_caller
 
@@ -110,25 +109,10 @@ SAVED_FOR_S = 6 * 86400.0
 ALREADY = "the rack is up already"
 
 
-@contextmanager
-def lifecycle_lock() -> Iterator[None]:
-    """Hold the lock that serialises ``rack up``, ``down`` and ``reset``, waiting up to
-    30 s for it.
-    """
-    with LOCK.open("w") as lock:
-        deadline = time.monotonic() + LOCK_TIMEOUT_S
-        while True:
-            try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError as error:
-                if time.monotonic() > deadline:
-                    raise RackError(
-                        "another 'rack up', 'down' or 'reset' is running",
-                        "wait until it has finished",
-                    ) from error
-                time.sleep(0.2)
-        yield
+def lifecycle_lock() -> AbstractContextManager[int]:
+    """Hold the lock that serialises ``rack up``, ``down`` and ``reset``."""
+    problem = "another 'rack up', 'down' or 'reset' is running"
+    return locked(LOCK, RackError(problem, "wait until it has finished"), LOCK_TIMEOUT_S)
 
 
 def prepare(phases: PhaseProgressDisplay) -> None:

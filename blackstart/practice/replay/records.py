@@ -1,7 +1,6 @@
 """Records of replays on disk, which are judged again when the expectations change."""
 
 import hashlib
-import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.values.observed import Record
 from blackstart.practice.replay.loading import IncidentReplayCase
 from blackstart.practice.replay.model import Key
+from blackstart.runtime.files import replacing
 
 HEALTHY = "healthy"
 NO_CODE = {"__pycache__", "incidents"}
@@ -164,12 +164,8 @@ class ReplayRecordStore:
     def write(self, path: Path, text: str) -> None:
         """Write a file atomically."""
         path.parent.mkdir(parents=True, exist_ok=True)
-        part = path.with_name(f"{path.name}.part")
-        with part.open("w") as file:
-            file.write(f"{text}\n")
-            file.flush()
-            os.fsync(file.fileno())
-        part.replace(path)
+        with replacing(path) as file:
+            file.write(f"{text}\n".encode())
 
     def _read[R: Record](self, path: Path, kind: type[R]) -> R | None:
         if not path.exists():

@@ -10,7 +10,6 @@ import uuid
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from html import escape
 from pathlib import Path
 from typing import Any
 
@@ -223,7 +222,7 @@ def add_drill(
     annotations = read_annotations(recorded.directory)
     result.name = summary.kind.prefix + (annotations.name or summary.scenario)
     docstring = split_paragraphs(mask_for_allure(result.description or ""))  # before escaping
-    introduction = result.descriptionHtml or "".join(f"<p>{escape(text)}</p>" for text in docstring)
+    introduction = result.descriptionHtml or allure_steps.html_paragraphs(docstring)
     report = allure_steps.html_description(summary, recorded.directory)
     result.descriptionHtml = introduction + report
     _add_labels(result, summary)

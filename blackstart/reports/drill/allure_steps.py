@@ -4,10 +4,10 @@ import csv
 import io
 import re
 from base64 import b64encode
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from html import escape
 from pathlib import Path
+from xml.etree.ElementTree import Element, SubElement, tostring
 
 from blackstart.drills.safety.journal import FILE_NAME as JOURNAL
 from blackstart.model.results.host_comparison import COLUMNS
@@ -29,6 +29,7 @@ from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
 from blackstart.runtime.redaction import mask
+from blackstart.ui.web import bullet_list, paragraph, table
 
 EPIC = "blackstart"
 DIFFERENCES = "Differences after the drill"
@@ -100,11 +101,6 @@ def _as_text_cell(cell: str) -> str:
     return re.sub(r"^(?=\s*[=+@-].)", "'", mask(cell), flags=re.DOTALL)
 
 
-def _html_table(*rows: tuple[str, ...]) -> str:
-    lines = ("".join(f"<td>{escape(cell)}</td>" for cell in row) for row in rows)
-    return f"<table>{''.join(f'<tr>{line}</tr>' for line in lines)}</table>"
-
-
 def measured_parameters(recorded: RecordedDrill, summary: DrillSummary) -> dict[str, str]:
     """Return the fault's strength and the recovery time, for Allure's list of parameters."""
     parameters = summary.strength.formatted()
@@ -117,52 +113,70 @@ def measured_parameters(recorded: RecordedDrill, summary: DrillSummary) -> dict[
     return parameters
 
 
-def _memory_paragraphs(recorded: RecordedDrill) -> list[str]:
-    curve = memory_curve.memory_curve_of(recorded)
-    if curve is None:
-        return []
-    data = b64encode(memory_curve.as_document(curve).encode()).decode()
-    return [
-        f"<p><b>Memory</b>: {escape(curve.impact().describe())}</p>",
-        f'<p><img alt="memory" src="data:image/svg+xml;base64,{data}" style="max-width:100%"></p>',
-    ]
-
-
 def html_description(summary: DrillSummary, directory: Path) -> str:
     """Return a drill's description for Allure, as HTML with embedded charts."""
     recorded = read_directory(directory)
-    gist = key_points_of(recorded, summary)
-    held = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""
-    is_real = summary.kind is SiteKind.REAL
-    mark = "" if is_real else f" {summary.kind.upper()}, the real site was not tested"
-    text = [
-        f"<p><b>{summary.verdict.upper()}{mark}</b>: {escape(gist.cause + held)}</p>",
-        f"<p><b>Recovery (RTO)</b>: {escape(gist.recovery)}</p>",
-    ]
-    text += [f"<p>{escape(remark)}</p>" for remark in remarks_on_test(summary)]
-    if summary.strength.qualifies_result:
-        text.append(f"<p><b>Strength</b>: {escape(summary.formatted_strength)}</p>")
-    text += [f"<p><b>Untested</b>: {escape(aspect)}</p>" for aspect in summary.strength.untested]
-    addresses = (item.reason for item in summary.invariants if item.name == ADDRESSES_RETURN)
-    text += [f"<p><b>Addresses</b>: {escape(reason)}</p>" for reason in addresses]
-    if summary.twin:
-        text.append(f"<p>{TWIN_LIMITS}</p>")
-    if note := hold_note(recorded, summary):
-        text.append(f"<p>{note}</p>")
-    if gist.to_do:
-        items = "".join(f"<li>{escape(item)}</li>" for item in gist.to_do)
-        text.append(f"<p><b>What to do</b></p><ul>{items}</ul>")
-    if rows := [row for host in summary.hosts for row in host.table]:
-        text.append(_html_table(COLUMNS, *rows))
+    body = Element("div")
+    _add_result(body, recorded, summary)
     if (score := measured_score(summary.score)) is not None:
-        text.append(f"<p><b>Forecast</b>: {escape(format_score(score))}</p>")
+        _add_labelled(body, "Forecast", format_score(score))
     if summary.proof:
-        text.append(f"<p><b>Effect of the fault</b>: {escape(summary.proof)}</p>")
-    text += _memory_paragraphs(recorded)
+        _add_labelled(body, "Effect of the fault", summary.proof)
+    if (curve := memory_curve.memory_curve_of(recorded)) is not None:
+        _add_labelled(body, "Memory", curve.impact().describe())
+        _add_image(body, "memory", "svg+xml", memory_curve.as_document(curve).encode())
     if (picture := directory / f"{TIMELINE}.png").exists():
-        source = f"data:image/png;base64,{b64encode(picture.read_bytes()).decode()}"
-        text.append(f'<p><img alt="{TIMELINE}" src="{source}" style="max-width:100%"></p>')
+        _add_image(body, TIMELINE, "png", picture.read_bytes())
     for title, parts in (("Real", summary.parts.real), ("Stand-ins", summary.parts.stand_in)):
         if parts:
-            text.append(f"<p><b>{title}</b>: {escape('; '.join(parts))}</p>")
-    return "\n".join(text)
+            _add_labelled(body, title, "; ".join(parts))
+    return _serialise_children(body)
+
+
+def html_paragraphs(texts: Iterable[str]) -> str:
+    """Return plain texts as HTML paragraphs."""
+    body = Element("div")
+    for text in texts:
+        paragraph(body, text)
+    return _serialise_children(body)
+
+
+def _serialise_children(body: Element) -> str:
+    return "\n".join(tostring(child, encoding="unicode", method="html") for child in body)
+
+
+def _add_result(body: Element, recorded: RecordedDrill, summary: DrillSummary) -> None:
+    key_points = key_points_of(recorded, summary)
+    reason = f"; {summary.reason}" if summary.verdict is Verdict.PASS else ""
+    is_real = summary.kind is SiteKind.REAL
+    mark = "" if is_real else f" {summary.kind.upper()}, the real site was not tested"
+    _add_labelled(body, summary.verdict.upper() + mark, key_points.cause + reason)
+    _add_labelled(body, "Recovery (RTO)", key_points.recovery)
+    for remark in remarks_on_test(summary):
+        paragraph(body, remark)
+    if summary.strength.qualifies_result:
+        _add_labelled(body, "Strength", summary.formatted_strength)
+    for aspect in summary.strength.untested:
+        _add_labelled(body, "Untested", aspect)
+    for invariant in summary.invariants:
+        if invariant.name == ADDRESSES_RETURN:
+            _add_labelled(body, "Addresses", invariant.reason)
+    if summary.twin:
+        paragraph(body, TWIN_LIMITS)
+    if note := hold_note(recorded, summary):
+        paragraph(body, note)
+    if key_points.to_do:
+        SubElement(SubElement(body, "p"), "b").text = "What to do"
+        bullet_list(body, key_points.to_do)
+    table(body, "", COLUMNS, (row for host in summary.hosts for row in host.table))
+
+
+def _add_labelled(body: Element, label: str, text: str) -> None:
+    bold = SubElement(SubElement(body, "p"), "b")
+    bold.text = label
+    bold.tail = f": {text}"
+
+
+def _add_image(body: Element, name: str, subtype: str, content: bytes) -> None:
+    source = f"data:image/{subtype};base64,{b64encode(content).decode()}"
+    SubElement(SubElement(body, "p"), "img", alt=name, src=source, style="max-width:100%")

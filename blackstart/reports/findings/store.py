@@ -1,7 +1,5 @@
 """The file that stores a site's tracked findings. It is written atomically, under a lock."""
 
-import fcntl
-import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -28,6 +26,7 @@ from blackstart.reports.findings.tracked_finding import (
     TrackedFinding,
     apply_runs,
 )
+from blackstart.runtime.files import locked
 lazy from blackstart.reports.findings.declarations import has_lost_declaration
 lazy from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
 lazy from blackstart.reports.findings.migration import (
@@ -44,8 +43,8 @@ FORMAT = 7
 In format 4, boots have no ``warnings``, and their coverage does not name what is missing.
 Format 5 has one finding for all losses of a host, and no repairs. In format 6, fixes are only
 text, and may be withdrawn, and a scenario is known only by its name."""
-WAIT_S, LOOK_S = paced(10.0), 0.05
-"""How long a writer waits for the lock, and how often it retries."""
+WAIT_S = paced(10.0)
+"""How long a writer waits for the lock."""
 
 
 class FindingStore(Record):
@@ -207,16 +206,7 @@ def has_record(book: FindingStore, drills: Path) -> bool:
 @contextmanager
 def exclusive_lock(lock: Path) -> Iterator[None]:
     """Hold an exclusive lock on a file. Raises ``UsageError`` if it is not free within 10 s."""
-    with lock.open("a") as held:
-        private_file(held.fileno(), lock.parent)
-        until = time.monotonic() + WAIT_S
-        while True:
-            try:
-                fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                break
-            except BlockingIOError:
-                if time.monotonic() > until:
-                    said = "another process has locked this file for too long; stop that process"
-                    raise UsageError(f"{lock.with_suffix('.json')}: {said}") from None
-                time.sleep(LOOK_S)
+    problem = "another process has locked this file for too long; stop that process"
+    with locked(lock, UsageError(f"{lock.with_suffix('.json')}: {problem}"), WAIT_S) as descriptor:
+        private_file(descriptor, lock.parent)
         yield

@@ -21,6 +21,7 @@ UNMASKED_WRITES = (
     r"open_memory_file\((?<!def open_memory_file\()",
     r"write_private\(.*(?:\.encode|[A-Z]\.dump_json)\(",
     r"verbatim=True",
+    r"with replacing\(",
     r"unfiltered\((?<!_unfiltered\()",
     r"sys\.__std(?:out|err)__",
     r"Console\((?<![\w.]Console\()",

@@ -1,8 +1,6 @@
 """Store what the watch needs between runs, in ``reports/watch/SITE.json``."""
 
-import fcntl
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -15,6 +13,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.model.values.observed import Record
 from blackstart.runtime.directories import VERIFIED, site_path
+from blackstart.runtime.files import locked
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 lazy from blackstart.runtime.permissions import private_directory, write_private
 lazy from blackstart.verify.automation.watch.timing import format_time
@@ -152,13 +151,8 @@ def write_state(state: WatchState) -> None:
     write_private(state_file(state.site), state.model_dump_json(exclude_none=True) + "\n")
 
 
-@contextmanager
-def lock_state(site: str) -> Iterator[None]:
+def lock_state(site: str) -> AbstractContextManager[int]:
     """Lock a site's state for the block. Raises ``Unproven`` if another run holds the lock."""
     private_directory(site_path(DIRECTORY))
-    with state_file(site).with_suffix(".lock").open("a") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise Unproven(f"the watch of {site} is already running; wait for it to end") from None
-        yield
+    busy = Unproven(f"the watch of {site} is already running; wait for it to end")
+    return locked(state_file(site).with_suffix(".lock"), busy)
