@@ -90,12 +90,14 @@ from blackstart.ui.streams import filter_streams
 lazy from blackstart.connect.access import ssh_runner
 lazy from blackstart.connect.locate import location_of
 lazy from blackstart.drills.engine import Drill
+lazy from blackstart.drills.engine.last_reads import PreviousDrillFactsCache
 lazy from blackstart.drills.safety.guard import check_waivers
 lazy from blackstart.drills.safety.own_machine.abandoned import close_abandoned_reboots
 lazy from blackstart.drivers.base import SiteDrivers
 lazy from blackstart.loader.inventory import load
 lazy from blackstart.model.site.inventory import Inventory
 lazy from blackstart.model.site.pacing import scale_for_slow_hosts
+lazy from blackstart.model.site.site_kind import SiteKind
 lazy from blackstart.plugin import service_source as sources
 lazy from blackstart.plugin.accounting import CheckCoverageTracker
 lazy from blackstart.plugin.checks import FindingsPlugin
@@ -104,7 +106,6 @@ lazy from blackstart.plugin.display import DISPLAY, TerminalOutputPlugin, drill_
 lazy from blackstart.plugin.drill_forecast import DrillForecaster
 lazy from blackstart.plugin.gate import with_gate
 lazy from blackstart.plugin.known_state import with_known_state
-lazy from blackstart.plugin.last_reads import last_reads_of
 lazy from blackstart.plugin.missing_site import stop_without_site
 lazy from blackstart.plugin.outlook import RunPrecheckPlugin
 lazy from blackstart.plugin.own_reboot import move_own_reboot_last
@@ -112,6 +113,7 @@ lazy from blackstart.plugin.service_source import ServiceLister
 lazy from blackstart.plugin.tally import DrillSummaryPlugin
 lazy from blackstart.plugin.targets import describe_planned_drill
 lazy from blackstart.plugin.twin_session import TwinSessionPlugin
+lazy from blackstart.plugin.user_code import runs_user_code
 lazy from blackstart.plugin.verify import NO_XDIST
 lazy from blackstart.runtime.location import HERE
 lazy from blackstart.runtime.permissions import private_umask
@@ -151,6 +153,7 @@ TWINS: pytest.StashKey[TwinSessionPlugin] = pytest.StashKey()
 """The stash key of the site's twins; it is set only with ``--twin``."""
 PYTEST_SEQUENCES = r"^(\x1b\[[\d;]*m)*\r|\x1b\[[\d;]*m|\x1b\]9;4;[\d;]*\x1b\\"
 """Matches the control sequences that pytest itself sends: redraws, colours and tab progress."""
+_LAST_READS: pytest.StashKey[PreviousDrillFactsCache] = pytest.StashKey()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -630,3 +633,14 @@ def drill(request: pytest.FixtureRequest, site: SiteDrivers) -> Drill:
     )
     request.node.stash[DRILL] = made
     return made
+
+
+def last_reads_of(session: pytest.Session, site: SiteDrivers) -> PreviousDrillFactsCache:
+    """Return the session's ``PreviousDrillFactsCache``.
+
+    A simulated site is reset between its drills.
+    """
+    if _LAST_READS not in session.stash:
+        is_exclusive = site.kind is SiteKind.REAL and not runs_user_code(session)
+        session.stash[_LAST_READS] = PreviousDrillFactsCache(is_exclusive)
+    return session.stash[_LAST_READS]

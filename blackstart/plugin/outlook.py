@@ -8,7 +8,7 @@ routes, open findings, open faults and halts. The scenario files and ``conftest.
 imported, so the outlook cannot see a bug in a scenario, or a second fault that it injects.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -40,7 +40,6 @@ from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.drill_options import terms_of
 from blackstart.plugin.file_matches import describe_file_matches
 from blackstart.plugin.known_state import open_blockers
-from blackstart.plugin.latest_refusal import read_latest_refusals
 from blackstart.plugin.scenarios import FIXTURE as BATCH_FIXTURE
 from blackstart.plugin.targets import lacks_target, parameters_of, target_of
 from blackstart.runtime.redaction import mask_record
@@ -241,3 +240,27 @@ def _recorded_plan(inventory: Inventory, terms: DrillOptions) -> FaultPlan | Non
             expected = earlier.model_copy(update={"values": values})
             return plan.with_parameters({strength.KEY: expected})
     return None
+
+
+def read_latest_refusals(site: str, options: DrillOptions, skipped: Collection[str]) -> list[str]:
+    """Return why the latest run of a scenario was refused, without the ``skipped`` guards.
+
+    The reasons may also come from planning the fault, or from the wait for a steady state.
+    """
+    journals = journals_of_scenario(options.drills, site, options.scenario, options.test_id)
+    latest = next(journals, None)
+    if latest is None:
+        return []
+    try:
+        journal = read(latest[0])
+    except JournalError:  # the guard nothing-open reports a damaged journal
+        return []
+    results = (entry.data for entry in journal.of("guard.answer"))
+    if refusals := [result for result in results if result["refusal"] and not result["waived"]]:
+        return [
+            f"{result['guard']}: {result['refusal']}"
+            for result in refusals
+            if result["guard"] not in skipped
+        ]
+    ends = journal.of("drill.end")
+    return [reason for entry in ends for reason in entry.data.get("refused", ()) if reason]

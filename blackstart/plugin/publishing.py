@@ -1,12 +1,16 @@
 """Give a run of drills its log, Allure results, report, status page and notification."""
 
 import argparse
+import re
 import sys
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
+lazy import allure_commons
+lazy from allure_pytest.listener import AllureListener
 
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.display import LOG, is_brief, will_run
@@ -22,7 +26,7 @@ from blackstart.runtime.directories import (
 from blackstart.runtime.shipped import resolve_shipped
 lazy from blackstart.loader.site_directory import find_project_results
 lazy from blackstart.model.site.inventory import Inventory
-lazy from blackstart.plugin.allure_results import write_allure_results
+lazy from blackstart.reports.drill.allure_logger import MaskingFileLogger
 lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
 lazy from blackstart.verify.automation.drill_run import DrillRun
 lazy from blackstart.verify.automation.notify import list_journal_files, notify_about_drills
@@ -36,6 +40,8 @@ DEFAULT_DRILLS = {
     SiteKind.SIMULATED: SIMULATED_DRILLS,
     SiteKind.TWIN: TWIN_DRILLS,
 }
+_OPTION = "allure_report_dir"
+_ALLURE_FILE = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}-(result|container|attachment|globals)\b"
 
 
 def add_options(group: pytest.OptionGroup) -> None:
@@ -193,3 +199,27 @@ class PublishingPlugin:
         if self._exit_code == pytest.ExitCode.INTERRUPTED:
             return False
         return self._inventory.rack is None or allure_cli_path(cache_directory()).exists()
+
+
+def write_allure_results(config: pytest.Config, directory: Path) -> None:
+    """Replace the results in a directory, and keep its other files. Raises ``OSError``.
+
+    A directory that ``--alluredir`` names gets them too, and keeps its earlier results.
+    """
+    if not hasattr(config.option, _OPTION):  # allure-pytest is disabled
+        return
+    users_directory = config.getoption(_OPTION)
+    if users_directory and Path(users_directory).resolve() == directory.resolve():
+        return
+    plugins: list[object] = [MaskingFileLogger(directory)]
+    for file in directory.iterdir():
+        if re.match(_ALLURE_FILE, file.name):
+            file.unlink(missing_ok=True)
+    if not users_directory:
+        setattr(config.option, _OPTION, str(directory))
+        listener = AllureListener(config)
+        config.pluginmanager.register(listener, "allure_listener")
+        plugins.append(listener)
+    for plugin in plugins:
+        allure_commons.plugin_manager.register(plugin)
+        config.add_cleanup(partial(allure_commons.plugin_manager.unregister, plugin))

@@ -13,11 +13,11 @@ from blackstart.copies.twin.blame.examiner import TwinFailureDiagnoser, clean
 from blackstart.copies.twin.blame.live import LiveHostFacts
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.console import LOGIN_PROMPT, TwinConsole
-from blackstart.copies.twin.diagnosis import with_diagnosis
 from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
 from blackstart.copies.twin.judge import CALM_S, DEAD_END_S, IDLE_S, PreLoginObservation, no_login
 from blackstart.copies.twin.loss import BOOTS, REBOOTS, SLOW, TwinLimitation, TwinRegression
 from blackstart.copies.twin.machine import TwinVm
+from blackstart.copies.twin.screen import printable
 from blackstart.copies.twin.states import LONE_TWIN_PARTS, BootStateReader
 from blackstart.copies.twin.stuck import with_console
 from blackstart.drivers.ssh.connection import ConnectTimeout, SshTarget
@@ -25,6 +25,7 @@ from blackstart.drivers.ssh.refusals import REFUSED_PAUSE_S, LoginRefused
 from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import DriverError
+from blackstart.model.results.fixes import Fix, FixEffect
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
 from blackstart.observe.hoststate.reading.external_requests import ExternalHostConnector
@@ -498,3 +499,26 @@ class TwinBootWatcher:
             explained += guests.explain(of_guests, self._runner, self._machine)
         self._machine.has_stopped()  # raises if the disks have failed meanwhile
         return [judge.excuse_late(loss, slow=slow) for loss in explained]
+
+
+def with_diagnosis(loss: TwinRegression, diagnosed: RecoveryAssessment) -> TwinRegression:
+    """Return a loss with the cause and the advice that ``read_causes`` has found for it."""
+    if loss.problem is None or loss.lack is not None:
+        return loss
+    for other in diagnosed.losses:
+        if other.problem.key == loss.problem.key:
+            cause = printable(other.explanation.removeprefix(loss.problem.text).lstrip(":; "))
+            advice = _preventive(other.problem.fix)
+            # A loss replaces the checks that predicted it, so it must not hide their only advice.
+            checks = other.predicted_by if advice or loss.fix else ()
+            return replace(loss, cause=cause or loss.cause, advice=advice, predicted_by=checks)
+    return replace(loss, advice=_preventive(loss.problem.fix))
+
+
+def _preventive(text: str) -> str:
+    """Return a fix if it helps the real host, whose services still run and have logged no error."""
+    fix = Fix.parse(text)
+    if fix.data.effect is not FixEffect.ADVICE:
+        return text if fix.data.effect is FixEffect.PERSISTENT else ""
+    only_inspects = fix.is_pasteable and not fix.data.note
+    return "" if only_inspects or fix.data.preface else text

@@ -6,6 +6,7 @@ from concurrent.futures import Future
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
+from math import ceil
 from pathlib import Path
 
 from blackstart.copies.twin import emulator, generic_kernel, hardware, judge, probes, screen, stored
@@ -21,7 +22,6 @@ from blackstart.copies.twin.boot import (
 from blackstart.copies.twin.comparison import MachineBaseline
 from blackstart.copies.twin.dns_replay import recorded_replies
 from blackstart.copies.twin.emulator import ARM, QemuInstallation
-from blackstart.copies.twin.estimate import describe_estimate, save_duration
 from blackstart.copies.twin.guests.hypervisor import RunningGuestReader
 from blackstart.copies.twin.host import HostDisk, HostHardwareProfile, describe
 from blackstart.copies.twin.hosted import split_tolerated
@@ -481,3 +481,19 @@ def boot_until_confirmed(
         boots.append(losses)
         waited_s = outcome.waited_s
     return [*judge.confirm(boots, confirmed).values(), *excused.values()]
+
+
+def describe_estimate(record: Path, *, kvm: bool) -> str:
+    """Return the expected duration, without that of an upgrade, a change, races or guests."""
+    with suppress(OSError, ValueError):
+        minutes = ceil(int(record.read_text()) / 60)
+        return f"about {minutes} min to boot and compare, as for its last twin"
+    usual = "a few minutes" if kvm else "3 to 25 min without KVM"
+    return f"usually {usual} to boot and compare"
+
+
+def save_duration(record: Path, seconds: float) -> None:
+    """Store a twin's duration for the next estimate."""
+    with suppress(OSError):  # the next estimate is then only rougher
+        private_directory(record.parent)
+        write_private(record, f"{seconds:.0f}\n")

@@ -8,7 +8,6 @@ from datetime import UTC, datetime
 from functools import cached_property, partial
 from urllib.parse import quote
 
-from blackstart.drills.engine.cluster_baseline import read_cluster_baseline
 from blackstart.drills.engine.early_losses import EarlyLossFinder
 from blackstart.drills.engine.fault_windows import FaultPlanWithTimestamps, clock_offset
 from blackstart.drills.engine.last_reads import RECENT_S, PreviousDrillFactsCache, RecoveredHost
@@ -55,9 +54,11 @@ lazy from blackstart.observe.hoststate.diagnosing.boot_causes import (
 )
 lazy from blackstart.observe.hoststate.diagnosing.guest_starts import failed_guest_checks
 lazy from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races
+lazy from blackstart.observe.hoststate.kubernetes.views import has_workloads, is_read_on_server
 lazy from blackstart.observe.hoststate.losses.logs import read_logs
 lazy from blackstart.observe.hoststate.reading.baseline_reuse import is_steady, renew_baseline
 lazy from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
+lazy from blackstart.observe.hoststate.reading.kubernetes_api import MissingPermissions
 lazy from blackstart.observe.hoststate.waiting.wait_policy import (
     PollAgainDecision,
     RecoveryWaitPolicy,
@@ -507,3 +508,22 @@ class DrillHostStates:
         }
         if hosts:
             self.log.save(FILE, json.dumps({"format": FORMAT, "hosts": without_secrets(hosts)}))
+
+
+def read_cluster_baseline(
+    site: SiteDrivers, hosts: Mapping[str, HostState]
+) -> HostStatesAroundFault | None:
+    """Return the cluster's record, or ``None`` if the baselines of the ``hosts`` cover it.
+
+    Twins have none, because their Ingresses have the addresses of the real machines.
+    """
+    reader = site.kubernetes_reader
+    if reader is None or site.twin or is_read_on_server(reader.server_addresses, hosts):
+        return None
+    try:
+        return HostStatesAroundFault(reader.read_baseline())
+    except MissingPermissions as error:
+        gap = HostStatesAroundFault(None, error=str(error), is_optional=True)
+        return None if has_workloads(hosts) else gap
+    except DriverError as error:
+        return HostStatesAroundFault(None, error=str(error))

@@ -85,20 +85,21 @@ def _step_parser(base: type[HostCommandStep]) -> TypeAdapter[Any]:
     return TypeAdapter(Annotated[union, Field(discriminator="kind")])
 
 
-def _read_step[Step: HostCommandStep](base: type[Step], data: object) -> Step:
+def _read_step(base: type[HostCommandStep], data: object) -> Any:
     kind = data.get("kind") if isinstance(data, dict) else getattr(data, "kind", None)
     step_class = find_step_class(str(kind))
     if step_class is not None and issubclass(step_class, base):
         return step_class.model_validate(data)
-    step: Step = _step_parser(base).validate_python(data)  # its error lists the allowed kinds
-    return step
+    return _step_parser(base).validate_python(data)  # its error lists the allowed kinds
 
 
 def read_undo(data: object) -> UndoStep:
     """Parse an undo action from a journal. Raises ``pydantic.ValidationError``."""
-    return _read_step(UndoStep, data)
+    action: UndoStep = _read_step(UndoStep, data)
+    return action
 
 
 def read_change(data: object) -> FaultStep:
     """Parse a change from a journal. Raises ``pydantic.ValidationError``."""
-    return _read_step(FaultStep, data)
+    change: FaultStep = _read_step(FaultStep, data)
+    return change

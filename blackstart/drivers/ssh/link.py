@@ -5,7 +5,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from fabric import Connection
 from paramiko import Channel, ChannelException
@@ -14,9 +14,8 @@ from paramiko.ssh_exception import SSHException
 from tenacity import Retrying, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from blackstart.drivers.ssh.connection import SshTarget, close_connection, connect_verified
-from blackstart.drivers.ssh.exchange import close_channel
+from blackstart.drivers.ssh.exchange import CONNECTION_ERRORS, close_channel
 from blackstart.drivers.ssh.refusals import KeyRefused, LoginRefused, pause_after_refusals_s
-from blackstart.drivers.ssh.tunnel import as_socket
 from blackstart.errors import DriverError, TimedOut, Unreachable
 from blackstart.pace import paced, timeout_factor
 
@@ -28,6 +27,7 @@ FREED_WITHIN_S = paced(5.0)
 """How long to retry a refused session; a busy sshd is slow to free the previous ones."""
 FORWARD_GIVEN_UP_S = 140.0
 """The timeout of a forwarding; longer than Linux retries a TCP connection (tcp_syn_retries)."""
+_CHUNK = 65536
 
 
 class ForwardingRefused(LoginRefused):
@@ -191,3 +191,25 @@ class SharedSshConnection:
 def _close_late_channel(opened: Future[Channel]) -> None:
     if opened.exception() is None:
         close_channel(opened.result())
+
+
+def as_socket(channel: Channel, timeout_s: float) -> socket.socket:
+    """Return a socket that is relayed to ``channel``. Closing it closes the channel."""
+    ours, theirs = socket.socketpair()
+
+    def relay_from_channel() -> None:
+        with suppress(*CONNECTION_ERRORS):
+            while data := channel.recv(_CHUNK):
+                ours.sendall(data)
+        with suppress(OSError):
+            ours.shutdown(socket.SHUT_WR)
+
+    def relay_to_channel() -> None:
+        with ours, suppress(*CONNECTION_ERRORS), channel:
+            while data := ours.recv(_CHUNK):
+                channel.sendall(data)
+
+    for relay in (relay_from_channel, relay_to_channel):
+        threading.Thread(target=relay, name="ssh tunnel", daemon=True).start()
+    theirs.settimeout(timeout_s)
+    return theirs

@@ -4,14 +4,13 @@ Code that suggests a change creates it from a ``FixKind`` in ``blackstart.model.
 """
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
 from blackstart.model.results import fix_text
 from blackstart.model.results.fix_text import split_comment
-lazy from blackstart.model.results.fix_conditions import SETTING_CONDITIONS, condition_of
 
 FIX, INSPECT = "fix", "inspect"
 COMMENT = fix_text.COMMENT
@@ -21,6 +20,27 @@ _AT_END = (
     re.compile(rf"(.*); (?:{FIX}|{INSPECT}): (.+)", re.DOTALL),
     re.compile(r"(.*?); (on (?:a server|[\w.-]+): .+)", re.DOTALL),  # as stored up to 0.5.0
 )
+_RUNS_NOW = "if it should run now, and nothing has replaced it"
+_NO_STANDBY = "if nothing here is a standby that waits for a floating address"
+_START_CONDITIONS = {
+    "retry-start": "if it is safe to start it again and again",
+    "start-after": "if its provider may be started at every boot",
+    "restart-policy": (
+        "if the container should always run, and its disks are mounted before Docker starts"
+    ),
+    "enable-service": "if it should run at every boot, and conflicts with no other unit",
+    "control-service": _RUNS_NOW,
+    "control-container": _RUNS_NOW,
+}
+"""These overlap, so a fix of several kinds gets only the first entry."""
+SETTING_CONDITIONS = {
+    "make-executable": "if the program was not turned off on purpose",
+    "nonlocal-bind": _NO_STANDBY,
+    "free-bind": _NO_STANDBY,
+}
+"""No other condition implies these, so each is printed."""
+CONDITIONS = SETTING_CONDITIONS | _START_CONDITIONS
+"""What the owner must confirm first, by kind."""
 
 
 class FixEffect(StrEnum):
@@ -276,3 +296,10 @@ def split_fix(text: str) -> tuple[str, str]:
     """Return the problem and the suggestion of a stored text that has both."""
     match = next(filter(None, (pattern.fullmatch(text) for pattern in _AT_END)), None)
     return (match[1], match[2]) if match else (text, "")
+
+
+def condition_of(kinds: Collection[str]) -> str:
+    """Return the words that precede a fix of these kinds, or "" if it can be pasted as it is."""
+    settings = [condition for kind, condition in SETTING_CONDITIONS.items() if kind in kinds]
+    starts = [condition for kind, condition in _START_CONDITIONS.items() if kind in kinds]
+    return ", and ".join(dict.fromkeys(settings + starts[:1]))

@@ -25,7 +25,6 @@ from blackstart.model.outages.subjects import subjects_of
 from blackstart.model.snapshots.facts import CertificateFacts, GuestFacts, Observed, unknown_record
 from blackstart.model.snapshots.precondition_facts import GuestRuntimeStatus
 from blackstart.practice.simulation.imports import IDLE_MIB
-from blackstart.practice.simulation.reboot_command import SimulatedRebootCommand
 from blackstart.practice.simulation.shell import SimulatedShell, answer_libvirt_hooks_script
 from blackstart.practice.simulation.snapshot import (
     DAY_S,
@@ -435,3 +434,24 @@ def simulated_site(world: SimulatedSiteState) -> SiteDrivers:
         thread_safe=False,
         ups=SimulatedUps(world) if inventory.rack is not None and inventory.supplies else None,
     )
+
+
+class SimulatedRebootCommand:
+    """A command that has rebooted its node, unless the world swallows reboots."""
+
+    def __init__(self, world: SimulatedSiteState, node: str) -> None:
+        world.commands.append((node, "reboot command"))
+        if not world.lies.reboot_swallowed:
+            world.restart(node)
+
+    def wait(self, timeout_s: float) -> CommandResult:
+        """Return a success."""
+        return CommandResult(0, "", "")
+
+    def partial_output(self) -> list[str]:
+        """Return no output."""
+        return []
+
+    def terminate(self, grace_s: float) -> bool:
+        """Do nothing, since no process runs."""
+        return True

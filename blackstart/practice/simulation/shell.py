@@ -63,10 +63,11 @@ from blackstart.practice.simulation.host import SimulatedHost
 from blackstart.practice.simulation.leases import CLIENT, MANAGED, RENEW
 from blackstart.practice.simulation.world import SERVING, WATCHED_S, SimulatedSiteState
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.faults.address_restore import ROUTE_AND_BOOT, RestoreAddressStep
+lazy from blackstart.drills.faults.containers_lost import BOOT_JOBS
 lazy from blackstart.drills.faults.ups_shutdown import COMMAND as UPS_SHUTDOWN
 lazy from blackstart.practice.simulation import compose
 lazy from blackstart.practice.simulation.oom import run_oom_command
-lazy from blackstart.practice.simulation.plain_hosts import run_plain_host_command
 
 RESTORED_AFTER_S = 20.0
 OK = CommandResult(0, "", "")
@@ -514,3 +515,19 @@ def answer_libvirt_hooks_script(stdin: str) -> CommandResult | None:
     if mark is None or asked != ["hooks"]:
         return None
     return _stdout_result("".join(f"{mark[1]} begin {it}\n{mark[1]} end {it} 0\n" for it in asked))
+
+
+def run_plain_host_command(world: SimulatedSiteState, name: str, line: str) -> CommandResult | None:
+    """Run a command of the lost-container or lease fault on a node; ``None`` for others."""
+    if name not in world.nodes:
+        return None
+    node = world.nodes[name]
+    outputs = {BOOT_JOBS: "", ROUTE_AND_BOOT: f"{node.boot_id}\n"}
+    if line in outputs:
+        return CommandResult(0, outputs[line], "")
+    if "ip -4 -o address show" in line and name in world.leases.ends:
+        address = f"{world.declared_address(name)}/32"
+        undo = RestoreAddressStep(device="eth0", address=address, gateway="", boot_id=node.boot_id)
+        commands = (undo.command(), undo.proof(), undo.leftover_check().command)
+        return CommandResult(0, "", "") if line in commands else None
+    return None

@@ -9,6 +9,7 @@ import json
 import os
 import platform
 import re
+import shlex
 import shutil
 import tempfile
 from collections.abc import Callable, Mapping
@@ -23,6 +24,7 @@ from typing import Any
 lazy import gzip
 
 from blackstart.errors import UsageError
+from blackstart.model.site.site_kind import SiteKind
 from blackstart.reports.drill.allure_results import (
     CATEGORIES,
     drill_of,
@@ -36,6 +38,7 @@ from blackstart.reports.drill.sites import StatusReader
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import write_private
 from blackstart.ui.terminal import format_line
+lazy from blackstart.drills.safety.journal import journals
 lazy from blackstart.reports.drill import allure_program, overview
 lazy from blackstart.reports.drill.allure_history import save_report, stage_history
 lazy from blackstart.reports.drill.allure_input import stage_metrics, stage_results
@@ -44,7 +47,7 @@ lazy from blackstart.reports.drill.allure_program import (
     RENDER_TIMEOUT_S,
     ReportGenerationError,
 )
-lazy from blackstart.reports.drill.separate_reports import describe_separate_reports
+lazy from blackstart.runtime.invocation import program_command
 
 # --- Patching Allure's page so that it opens from disk or a web server and contacts no other host.
 #
@@ -75,6 +78,7 @@ TRACKERS = re.compile(r"\bgtag\(|googletagmanager\.com")
 SOURCES = {"src", "srcset", "poster", "data"}
 EMBEDDED_SCRIPT = re.compile(r'\.js":"(H4sI[\w+/=]+)"')
 """Matches a script of Allure's application in a single file: gzip, encoded as base64."""
+FOLDERS = {SiteKind.SIMULATED: "simulated", SiteKind.TWIN: "twin"}
 
 
 def patch_allure_page(page: Path, *, single_file: bool) -> None:
@@ -351,3 +355,21 @@ def _replace_allure_files(made: Path, out: Path) -> None:
 def _files_below(folder: Path) -> set[str]:
     walk = folder.walk()
     return {str((parent / name).relative_to(folder)) for parent, _, names in walk for name in names}
+
+
+def describe_separate_reports(reports: Path) -> list[str]:
+    """Return the page and the Allure command for each such kind of drill stored in ``reports``."""
+    lines = []
+    for kind, name in FOLDERS.items():
+        folder = reports / name
+        if not any(journals(folder / "drills", kind)):
+            continue
+        page = folder / "html/index.html"
+        results = shlex.quote(str(folder / "results"))
+        command = f"{program_command()} report --results {results} --open-hint"
+        if page.is_file():
+            lines.append(f"{name} drills have their own report: {page}")
+            lines.append(f"to add its Allure pages, run: {command}")
+        else:
+            lines.append(f"{name} drills have their own report; to write it, run: {command}")
+    return lines

@@ -1,6 +1,9 @@
 """The status page: one HTML file without requests, for one site or several."""
 
+import base64
+import hashlib
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from xml.etree.ElementTree import Element, SubElement
 
@@ -8,10 +11,11 @@ from blackstart.errors import JournalError
 from blackstart.model.repairs.display import fix_fields
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
-from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.results.verify_result import ClusterStatus, ObservedBoot
 from blackstart.model.site.site_kind import TWIN_LIMITS
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.text import count
+from blackstart.observe.clusters.rules import MemberLossOutcome, join_names
 from blackstart.predict.power import timeline
 from blackstart.predict.power.page import add_forecasts, forecast_path
 from blackstart.reports.drill.directory import read_directory
@@ -27,11 +31,9 @@ from blackstart.reports.findings.tracked_finding import (
     TrackedFinding,
 )
 from blackstart.reports.history import page_style
-from blackstart.reports.history.clusters import summarise_cluster
 from blackstart.reports.history.hosts import WORST_FIRST, HostTestHistory, VerificationMethod
 from blackstart.reports.history.record import DrillHistoryEntry, ScenarioHistory
 from blackstart.reports.history.services import service_rows
-from blackstart.reports.history.staleness import add_staleness_script
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.reports.history.table import (
     FLAKY,
@@ -84,6 +86,35 @@ LEGEND = (
     "A drill reboots the host itself; a drill on twins counts as a twin. "
     "Recovery times exclude the time for which a fault was held."
 )
+_LABELS = {
+    MemberLossOutcome.SAFE: "Can lose",
+    MemberLossOutcome.DEGRADED: "Cannot lose now",
+    MemberLossOutcome.NOT_REDUNDANT: "Stops without",
+    MemberLossOutcome.UNSEEN: "Not known for",
+    MemberLossOutcome.UNKNOWN: "Unproven for",
+}
+RELOAD_S = 300
+SCRIPT = """
+function markStale() {
+  for (const site of document.querySelectorAll("[data-stale-after]:not(.stale)")) {
+    if (Date.parse(site.dataset.staleAfter) > Date.now()) continue;
+    site.classList.add("stale");
+    document.title = document.title.replace(/^(GO|PASS):/, "STALE:");
+    const banner = site.querySelector(".banner");
+    if (banner.dataset.verdict === "pass") {
+      banner.dataset.verdict = "unproven";
+      const heading = banner.querySelector("h1");
+      heading.firstChild.textContent = "STALE";
+      heading.lastChild.textContent = " The status is not known";
+      banner.replaceChildren(heading);
+    }
+    banner.appendChild(document.createElement("p")).textContent =
+      "The watch has stopped updating this page, so everything on it may be out of date.";
+  }
+}
+markStale();
+setInterval(markStale, 10000);
+"""
 
 
 def page(sites: Sequence[StoredSiteStatus], now: datetime) -> str:
@@ -456,3 +487,36 @@ def _add_appendix(parent: Element, site: StoredSiteStatus) -> None:
         table(details, "", ("drills", "result"), accuracy)
     for warning in forecast_warnings(history):
         paragraph(parent, warning, "unproven")
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterSummary:
+    """One cluster's row. It fails only if the cluster has lost redundancy that it should have."""
+
+    title: str
+    verdict: Verdict
+    lines: tuple[str, ...]
+
+
+def summarise_cluster(cluster: ClusterStatus) -> ClusterSummary:
+    """Return a line for each outcome, with its hosts and, unless it is safe, the first reason."""
+    lines = []
+    for outcome, label in _LABELS.items():
+        if losses := [loss for loss in cluster.without if loss.outcome == outcome]:
+            reason = "" if outcome is MemberLossOutcome.SAFE else f" ({losses[0].reason})"
+            lines.append(f"{label}: {join_names(loss.host for loss in losses)}{reason}")
+    outcomes = {loss.outcome for loss in cluster.without}
+    verdict = Verdict.PASS if outcomes == {MemberLossOutcome.SAFE} else Verdict.UNPROVEN
+    title = cluster.title.removeprefix("the ")
+    return ClusterSummary(
+        title, Verdict.FAIL if MemberLossOutcome.DEGRADED in outcomes else verdict, tuple(lines)
+    )
+
+
+def add_staleness_script(root: Element, body: Element) -> None:
+    """Add the script, allow only it to run, and make an open page reload itself."""
+    digest = base64.b64encode(hashlib.sha256(SCRIPT.encode()).digest()).decode()
+    for policy in root.iterfind("head/meta[@http-equiv='Content-Security-Policy']"):
+        policy.attrib["content"] += f"; script-src 'sha256-{digest}'"
+    SubElement(root[0], "meta", {"http-equiv": "refresh", "content": str(RELOAD_S)})
+    SubElement(body, "script").text = SCRIPT

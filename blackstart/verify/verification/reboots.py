@@ -7,11 +7,14 @@ and later ones report what is still missing. ``losses.py`` decides when a baseli
 
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from math import inf
 
+from blackstart.drills.safety import journal
+from blackstart.errors import JournalError
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import CAME_BACK, Finding
@@ -28,11 +31,13 @@ from blackstart.observe.hoststate.diagnosing.reconnect_findings import reconnect
 from blackstart.observe.hoststate.diagnosing.resolver_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.observe.hoststate.reading.host_reader import PAUSE_S, HostStateReader
+from blackstart.observe.hoststate.subjects.restarts import SLOWEST_LOOP_S
 from blackstart.observe.hoststate.waiting.blocked_services import lost_subjects
 from blackstart.observe.hoststate.waiting.outage_times import TimedHostRead, time_boot
 from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced
+from blackstart.runtime.directories import DRILLS, site_path
 from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops
 from blackstart.verify.verification.boot_summary import judge_boot, started_late
@@ -46,7 +51,6 @@ from blackstart.verify.verification.previous_boot import (
     read_change_times,
     read_previous_boot,
 )
-from blackstart.verify.verification.recent_drills import recent_drills
 from blackstart.verify.verification.removals import with_side_effects
 from blackstart.verify.verification.services import service_names
 from blackstart.verify.verification.stored_states import (
@@ -446,3 +450,17 @@ def _is_usable_baseline(state: HostState, latest: HostStateSnapshot | None) -> b
     if latest is None or datetime.now(UTC) - latest.at > UNREAD_FOR:
         return True
     return state.unread.keys() <= latest.state.unread.keys()
+
+
+def recent_drills(site: str, now: float) -> tuple[tuple[float, float], ...]:
+    """Return how long ago each recent drill injected its fault, and how long ago it ended."""
+    spans = []
+    for path in site_path(DRILLS).glob(f"*/{journal.FILE_NAME}"):
+        with suppress(OSError, JournalError):
+            if now - path.stat().st_mtime > SLOWEST_LOOP_S:
+                continue
+            parsed = journal.read(path)
+            injections = parsed.of("fault.injecting")
+            if injections and parsed.entries[0].data.get("site") == site:
+                spans.append((now - injections[0].wall, now - parsed.entries[-1].wall))
+    return tuple(spans)

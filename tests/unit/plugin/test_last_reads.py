@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from blackstart.model.site.site_kind import SiteKind
-from blackstart.plugin.last_reads import last_reads_of
+from blackstart.plugin.core import last_reads_of
 from blackstart.runtime.shipped import PACKAGE
 
 pytestmark = pytest.mark.extended

@@ -199,7 +199,10 @@ def test_result_that_cannot_be_stored_is_no_pass(project):
         def test_full_disk(drill):
             with outage(drill):
                 pass
-            (drill.options.directory / ".summary.json.part").mkdir()
+            from blackstart.reports.drill import summary
+            def write_to_full_disk(*_):
+                raise OSError(28, "No space left on device")
+            summary.write_private = write_to_full_disk
     """)
     run = project.run()
     assert (run.exit_code, run.summaries[0].verdict) == (3, "unproven")

@@ -16,7 +16,6 @@ from blackstart.model.network.address_map import (
 from blackstart.model.network.site_network import GuestNics, SiteNetwork
 from blackstart.model.site.census import to_label
 from blackstart.model.site.inventory import Inventory
-from blackstart.observe.hoststate.behaviour.peers import observed_peers
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.observe.hoststate.model import HostState
 
@@ -72,3 +71,21 @@ def guest_name(inventory: Inventory, host: str, guest: GuestState) -> str:
 def _own_entries(machine: str, state: HostState) -> Iterator[MachineAddressEntry]:
     addresses = state.addresses.value or {}
     return interface_entries(machine, {address: nic.name for address, nic in addresses.items()})
+
+
+def observed_peers(states: Mapping[str, HostState]) -> dict[str, str]:
+    """Return a name such as "mosquitto on nas" for each ``ADDRESS:PORT`` of these hosts."""
+    peers: dict[str, str] = {}
+    for host, state in states.items():
+        listeners = state.ports.value.listeners if state.ports.value else {}
+        names = {
+            key[:-4]: listener.unit.removesuffix(".service")
+            for key, listener in listeners.items()
+            if key.endswith("/tcp") and listener.unit.endswith(".service") and not listener.loopback
+        }
+        for key, container in (state.engines.value or {}).items():
+            ports = (port for bindings in container.published.values() for _, port in bindings)
+            names |= {str(port): f"container {key}" for port in ports}
+        for address in state.uplink_addresses:
+            peers |= {f"{address}:{port}": f"{name} on {host}" for port, name in names.items()}
+    return peers

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from blackstart.copies.twin.diagnosis import with_diagnosis
-from blackstart.copies.twin.estimate import describe_estimate, save_duration
+from blackstart.copies.twin.boot import with_diagnosis
+from blackstart.copies.twin.trial import describe_estimate, save_duration
 from blackstart.model.repairs.units import restart_units
 from blackstart.model.results.fixes import Fix, until_next_boot
 from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses

@@ -4,7 +4,7 @@ import os
 
 from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.runtime.directories import SiteDirectories, using_directories
-from blackstart.verify.verification.recent_drills import recent_drills
+from blackstart.verify.verification.reboots import recent_drills
 from tests.support.drills.fault_families import fault_of, shared_site
 from tests.support.drills.harness import Harness
 

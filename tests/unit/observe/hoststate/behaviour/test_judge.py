@@ -6,7 +6,7 @@ import pytest
 
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.behaviour.history import with_history
-from blackstart.observe.hoststate.behaviour.peers import observed_peers
+from blackstart.observe.hoststate.behaviour.site_addresses import observed_peers
 from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.model import (
     FirewallState,

@@ -12,8 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.drills.engine.cluster_baseline import read_cluster_baseline
-from blackstart.drills.engine.host_states import DrillHostStates
+from blackstart.drills.engine.host_states import DrillHostStates, read_cluster_baseline
 from blackstart.drills.invariants.came_back import judge_hosts
 from blackstart.drivers.k3s import K3sClient
 from blackstart.loader.inventory import parse
