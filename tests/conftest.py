@@ -97,7 +97,7 @@ def pytest_cmdline_main(config: pytest.Config) -> Generator[None, object, object
     if config.option.changed or config.option.map:
         config.option.suite = None
     # pytest collects hundreds of file arguments slowly, so the larger suites ignore files instead.
-    if (suite := config.option.suite) in {"integration", "smoke"}:
+    if (suite := config.option.suite) in suites.MARKED_SUITES:
         config.args = [str(file) for file in suites.files_with_marker(config.args, suite)]
         if not config.args:
             raise pytest.UsageError(f"--suite: these paths have no {suite} test")
@@ -126,7 +126,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the suite, and run slow directories and files first. ``--for`` keeps its order."""
+    """Select the suite, and run slow files first, but the rack last. ``--for`` keeps its order."""
     if config.option.changed:
         return
     if suite := config.option.suite:
@@ -134,12 +134,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=[item for item in items if item not in selected])
         items[:] = selected
 
-    def sort_key(item: pytest.Item) -> tuple[bool, bool, bool, int]:
+    def sort_key(item: pytest.Item) -> tuple[bool, bool, bool, bool, int]:
         file = item.nodeid.partition("::")[0]
         is_unit = file.startswith("tests/unit/")
         # Mix the directories, so that the workers do not all wait for timeouts at once.
         position = zlib.crc32(file.encode()) if is_unit else 0
-        return is_unit, not file.startswith("tests/machine/"), file not in LONG, position
+        is_on_rack, needs_machine = (
+            file.startswith("tests/rack/"),
+            file.startswith("tests/machine/"),
+        )
+        return is_on_rack, is_unit, not needs_machine, file not in LONG, position
 
     items.sort(key=sort_key)
 

@@ -5,6 +5,9 @@ installer, needs the whole program in a new Python process, or is too slow for C
 that are also marked ``smoke``. An ``extended`` test is a sweep, a property test, a state machine
 or a further variant of an end-to-end test. Every test without a marker is a fast one.
 
+These suites form the commit tier. The release tier consists of the tests that are marked
+``release``, and the periodic tier of all that are in neither.
+
 Importing all test files takes most of a minute, so their text is searched for the markers first.
 """
 
@@ -16,14 +19,21 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-SUITES = ("fast", "extended", "integration", "smoke")
+MARKED_SUITES = ("integration", "smoke", "release")
+SUITES = ("fast", "extended", *MARKED_SUITES, "periodic")
+COMMIT_DIRECTORIES = tuple(
+    ROOT / "tests" / name for name in ("simulation", "looks", "contract", "sites", "unit")
+)
+"""CI runs the fast and the extended tests of these directories."""
 _MODULE_MARKER = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.(\w+)\b(?!\()", re.MULTILINE)
 
 
 def select(items: Iterable[pytest.Item], suite: str) -> list[pytest.Item]:
     """Return the tests that belong to one of ``SUITES``, in their original order."""
-    if suite in {"integration", "smoke"}:
+    if suite in MARKED_SUITES:
         return [item for item in items if item.get_closest_marker(suite)]
+    if suite == "periodic":
+        return [item for item in items if _is_periodic(item)]
     candidates = [item for item in items if not item.get_closest_marker("integration")]
     extended = set(_extended_tests(candidates))
     for path in {item.path for item in extended}:
@@ -31,6 +41,17 @@ def select(items: Iterable[pytest.Item], suite: str) -> list[pytest.Item]:
             # --suite=extended would not collect this file, so its tests would never run.
             raise pytest.UsageError(f"{path}: apply pytest.mark.extended in the test file itself")
     return [item for item in candidates if (item in extended) == (suite == "extended")]
+
+
+def _is_periodic(item: pytest.Item) -> bool:
+    markers = {marker.name for marker in item.iter_markers()}
+    if markers & {"smoke", "network_fixes", "release"}:
+        return False
+    return "integration" in markers or not _is_in_commit_directory(item.path)
+
+
+def _is_in_commit_directory(path: Path) -> bool:
+    return any(map(path.is_relative_to, COMMIT_DIRECTORIES))
 
 
 def _extended_tests(items: Iterable[pytest.Item]) -> Iterator[pytest.Item]:
@@ -66,11 +87,13 @@ def is_integration_module(path: Path) -> bool:
 
 
 def is_ignored(path: Path, suite: str | None) -> bool:
-    """Return whether the fast or the extended suite can omit a test file without importing it."""
+    """Return whether a suite can omit a test file without importing it."""
     if suite == "fast":
         return module_marker(path) in {"extended", "integration"}
     if suite == "extended":
         return path.match("test_*.py") and "pytest.mark.extended" not in path.read_text()
+    if suite == "periodic" and path.match("test_*.py") and _is_in_commit_directory(path):
+        return "pytest.mark.integration" not in path.read_text()
     return False
 
 

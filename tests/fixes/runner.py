@@ -9,7 +9,7 @@ from textwrap import dedent, indent
 
 from blackstart.drivers.sections import ShellScriptFile
 from blackstart.model.repairs.files import BACKUP_DIRECTORY
-from blackstart.model.results.fix_conditions import condition_of
+from blackstart.model.results.fixes import condition_of
 from tests.fixes.case import Case, Check, Group, Loss
 from tests.fixes.cli import PrintedFinding, verify
 from tests.support.machines.debian.host import DebianHost, Result

@@ -10,6 +10,8 @@ from blackstart.cli.watch import serve
 from blackstart.copies.twin import emulator
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.release
+
 COMPOSE = (ROOT / "compose.yaml").read_text()
 CONTAINERFILE = (ROOT / "Containerfile").read_text()
 WITH_DEFAULTS = re.sub(r"\$\{\w+:-(.*?)\}", r"\1", COMPOSE)

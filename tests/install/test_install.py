@@ -16,6 +16,8 @@ import pytest
 
 from tests.support.common import wheel
 
+pytestmark = pytest.mark.release
+
 EXAMPLE_URL = "https://git.example.org/blackstart"
 COMMANDS = re.findall(
     r"^    ((?:uv tool|pipx) install .*)",

@@ -41,6 +41,7 @@ def reboot(tmp_path):
     return run_drill
 
 
+@pytest.mark.release
 def test_reboot_drill_fails_for_a_guest_with_onboot_off(reboot):
     on(NODE, f"qm set {DOCKER.vmid} --onboot 0")
 
@@ -50,6 +51,7 @@ def test_reboot_drill_fails_for_a_guest_with_onboot_off(reboot):
     assert "onboot" in result.judgement("guests-boot", GUEST)["reason"]
 
 
+@pytest.mark.release
 def test_drill_fails_when_a_removed_dhcp_reservation_changes_a_guest_address(reboot):
     drifts.remove_reservation(DOCKER)
 
@@ -62,6 +64,7 @@ def test_drill_fails_when_a_removed_dhcp_reservation_changes_a_guest_address(reb
     assert str(DOCKER.address) in reason
 
 
+@pytest.mark.release
 def test_drill_fails_for_a_container_without_a_restart_policy(reboot):
     drifts.remove_restart_policy()
 
@@ -71,6 +74,7 @@ def test_drill_fails_for_a_container_without_a_restart_policy(reboot):
     assert "restart policy" in result.judgement(*WEB_CONTAINER)["reason"]
 
 
+@pytest.mark.release
 def test_drill_fails_when_the_dns_server_cannot_load_its_zone(reboot):
     drifts.corrupt_zone_file()
 

@@ -23,7 +23,7 @@ from tests.support.drills.released_faults import leave_open
 from tests.support.drills.world_state import differences_from_initial_state
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.extended, pytest.mark.release]
 
 RELEASED = ROOT / "tests/released"
 FAMILY_COUNTS = {"5f579ac": 16, "5cc2fd6e": 21, "befa9636": 27}

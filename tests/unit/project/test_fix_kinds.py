@@ -12,8 +12,7 @@ from blackstart.model.repairs.display import append_fix, fix_fields, fix_lines
 from blackstart.model.repairs.fstab import FSTAB_TYPO
 from blackstart.model.repairs.kind import FixKind, Proof
 from blackstart.model.repairs.units import start_units
-from blackstart.model.results.fix_conditions import CONDITIONS
-from blackstart.model.results.fixes import Fix, chain, join_fixes
+from blackstart.model.results.fixes import CONDITIONS, Fix, chain, join_fixes
 from tests.fixes.tables import all_groups
 from tests.support.paths import ROOT
 

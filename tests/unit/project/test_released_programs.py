@@ -17,7 +17,7 @@ from tests.support.drills.guest_copies import LiesOfCopies
 from tests.support.drills.harness import Harness
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.extended, pytest.mark.release]
 
 RELEASE = "fb87a35a2"
 EARLIER_RELEASES = (

@@ -21,7 +21,7 @@ from blackstart.verify.verification.results import new_finding_keys
 from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests.support.paths import ROOT
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.extended, pytest.mark.release]
 
 RELEASED = ROOT / "tests/released"
 

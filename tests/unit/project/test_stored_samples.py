@@ -16,6 +16,8 @@ from blackstart.reports.drill.summary import DrillSummary
 from blackstart.reports.findings import store
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.release
+
 SAMPLES = ROOT.parent / "shared/released"
 
 
@@ -99,3 +101,20 @@ def test_findings_and_host_states_are_read(sample):
     assert len(re.findall(r"(?m)^[0-9a-f]{8} ", listed)) >= len(stored["findings"]) > 0
     run("history", "--page", "page.html", "--inventory", "site.yaml")
     assert "UNREADABLE" not in Path("page.html").read_text()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("sample", ["278e0559", "776cf72b", "fb87a35a2"], indirect=True)
+def test_failed_reboot_opens_in_every_view(sample, monkeypatch):
+    monkeypatch.setattr(allure_program, "_node_candidates", lambda: iter(()))
+    inventory = ("--inventory", "site.yaml")
+    drills = sorted(sample.glob("reports/drills/*"))
+    assert {read_directory(drill).unreadable for drill in drills} == {()}
+    assert run("report").exit_code == 0
+    run("history", "--json", "history.json", "--page", "page.html", *inventory)
+    assert not json.loads(Path("history.json").read_text())["unreadable"]
+    assert "UNREADABLE" not in Path("page.html").read_text()
+    assert all(drill.name in Path("reports/html/index.html").read_text() for drill in drills)
+    assert re.search(r"(?m)^[0-9a-f]{8} ", run("findings", "list", "--all", *inventory).output)
+    assert "has no open faults" in run("recover", "--list", *inventory).output
+    assert run("evidence", "verify", "pack.zip", "--signers", "allowed_signers").exit_code == 0
