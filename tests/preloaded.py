@@ -36,6 +36,7 @@ from typing import Any, TextIO
 import pytest
 from pydantic import BaseModel
 
+from blackstart.runtime.lazy_imports import resolve_lazy_imports
 from tests import reach, speed_patches
 from tests.pidfd import pidfd_open
 
@@ -307,6 +308,7 @@ def main(home: Path, tests: Sequence[str]) -> None:
             gc.disable()
             disable_hypothesis_deadline()
             _import(tests)
+            resolve_lazy_imports("blackstart")  # tests/conftest.py would do it in each worker
             _ready_to_fork()
             serving = workers
         request = serve(serving)

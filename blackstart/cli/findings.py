@@ -36,7 +36,7 @@ from blackstart.reports.findings.tracked_finding import UNDECLARED, VERIFY, id_o
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
 from blackstart.verify.verification.open_failures import open_fault_findings, repair_step
-lazy from blackstart.connect.wiring import connect
+lazy from blackstart.connect import wiring
 lazy from blackstart.ui.terminal import print_line
 lazy from blackstart.verify.automation.publish import publish_results
 lazy from blackstart.verify.verification.record import SiteStateStore, findings_file_of_host
@@ -191,7 +191,7 @@ def repaired(ids: tuple[str, ...], inventory_file: str, drills: Path) -> None:
             )
     works: dict[str, bool] = {}
     if inventory.rack is None:
-        with connect(inventory) as site:
+        with wiring.connect(inventory) as site:
             readings = SiteStateStore(inventory, drills).reread(site)
         works = {finding_id: reading.works for finding_id, reading in readings.items()}
     marked = {finding_id for finding_id in chosen if works.get(finding_id, True)}

@@ -36,7 +36,7 @@ from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.stored_states import StoredHostRecord, find_named_record
-lazy from blackstart.connect.wiring import connect
+lazy from blackstart.connect import wiring
 lazy from blackstart.drills.engine.steady_state import find_guests_left_stopped
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
@@ -106,7 +106,7 @@ def _pause_after_refusal(
 
 
 def _explain_named_wait(named: AdHocInventory) -> bool:
-    with connect(named.inventory, here=named.here) as site:
+    with wiring.connect(named.inventory, here=named.here) as site:
         memories = SiteStateStore(named.inventory, DRILLS, named.typed).read_memories()
         return _explain_wait(site, memories, named)
 
@@ -142,7 +142,7 @@ def await_reboot(site: VerifyTarget, after: str, drills: Path) -> tuple[str, tup
         raise UsageError(f"--after {error}") from None
     if not nodes:
         raise UsageError(f"--after {after} compares states, but no node has an ssh login")
-    with connect(inventory, here=named.here if named else ()) as connected:
+    with wiring.connect(inventory, here=named.here if named else ()) as connected:
         await_node = partial(_await_node, connected, memories, nodes, wait_log())
         results = [in_background(partial(await_node, node)) for node in nodes]
         while wait(results, EXPLAIN_S).not_done:

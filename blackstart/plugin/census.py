@@ -18,8 +18,8 @@ import pytest
 
 from blackstart.errors import BlackstartError, missing_dependency_error
 from blackstart.plugin.pytest_private import fixture_definitions, hide_lazy_imports
+lazy from blackstart.connect import wiring
 lazy from blackstart.connect.locate import location_of
-lazy from blackstart.connect.wiring import Purpose, connect
 lazy from blackstart.drivers.base import SiteDrivers
 lazy from blackstart.model.site.census import UndeclaredSiteWorkloads, with_census_additions
 lazy from blackstart.model.site.inventory import Inventory
@@ -192,11 +192,11 @@ def _take_census(config: pytest.Config, declared: Inventory) -> SiteUnderCheck:
 
 @contextmanager
 def connect_site(
-    config: pytest.Config, declared: Inventory, purpose: Purpose | None
+    config: pytest.Config, declared: Inventory, purpose: wiring.Purpose | None
 ) -> Iterator[SiteDrivers]:
     """Connect to the real site or the rack."""
     location = location_of(declared)
-    with connect(
+    with wiring.connect(
         declared,
         rack_secrets=location.secrets,
         made_at=location.made_at,

@@ -53,12 +53,10 @@ class UnrewrittenPackageFinder:
         return PathFinder.find_spec(name, path) if is_plain else None
 
 
-def pytest_addhooks(pluginmanager: pytest.PytestPluginManager) -> None:
+def pytest_addhooks() -> None:
     """Speed up the imports of the other plugins; pytest calls no hook earlier than this one."""
     sys.meta_path.insert(0, UnrewrittenPackageFinder())
     gc.set_threshold(YOUNG)
-    if not _has_own_tests(sys.argv[1:]):
-        pluginmanager.set_blocked("anyio")  # it comes with httpx, and no built-in test is async
 
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:

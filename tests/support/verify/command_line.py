@@ -21,8 +21,9 @@ from tests.support.drills.plugin_runner import CONFTEST, inventory_text
 from tests.support.paths import ROOT
 
 FEW = """
-from blackstart.plugin import own
-own.WITH = {**own.WITH, "checks": ()}  # there are hundreds, which have tests of their own
+from blackstart.plugin import custom_tests
+# There are hundreds of checks, which have tests of their own.
+custom_tests.WITH = {**custom_tests.WITH, "checks": ()}
 """
 
 

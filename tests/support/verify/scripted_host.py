@@ -287,7 +287,7 @@ def scripted_home(path, kind=Home):
         "cli.verify.read_named": home.read_named,
         "cli.verify_reboot.boot_budget_s": lambda *_: 0.0,
         "verify.automation.watch.verifying.run_verify": home.run_verify,
-        "wiring.connect": lambda inventory, **_: nullcontext(home.site(inventory)),
+        "connect.wiring.connect": lambda inventory, **_: nullcontext(home.site(inventory)),
         "observe.probes.runner.RETRY_PAUSES_S": (0.0,),
         **{
             f"verify.verification.reboots.{it}": 0.0

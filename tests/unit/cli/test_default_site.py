@@ -1,6 +1,7 @@
 """The default site: how it is set, which commands use it, and that it never arms a drill."""
 
 import json
+import subprocess
 import sys
 from pathlib import Path
 
@@ -202,7 +203,8 @@ def test_command_without_a_site_or_a_running_rack_offers_an_inventory_first(comm
     assert f" {command} --inventory FILE" in str(error).splitlines()[1]
 
 
-def test_graph_reports_a_missing_drawing_library_before_it_needs_a_site(monkeypatch):
-    monkeypatch.setattr(RackAccessLocation, "is_up", False)
-    monkeypatch.setitem(sys.modules, "blackstart.reports.boot_graph.picture", None)
-    assert isinstance(run("graph", "--svg", "boot.svg").exception, ModuleNotFoundError)
+def test_graph_reports_a_missing_drawing_library_before_it_needs_a_site():
+    program = "import sys; sys.modules['matplotlib'] = None; import blackstart.__main__"
+    command = [sys.executable, "-c", program, "graph", "--svg", "boot.svg"]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    assert (result.returncode, "matplotlib is not installed" in result.stderr) == (2, True)

@@ -268,7 +268,7 @@ def secrets(tmp_path, monkeypatch):
         session = SudoSession()
         yield SudoLogin(host, "anna", host, session, partial(session.privilege, sudo))
 
-    monkeypatch.setattr("blackstart.connect.access.fresh_sudo_login", login)
+    monkeypatch.setattr("blackstart.cli.inventory_edit.fresh_sudo_login", login)
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     return tmp_path / "state/blackstart/sudo"
 

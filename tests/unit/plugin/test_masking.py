@@ -1,9 +1,7 @@
 """No secret that an owner's code emits reaches any output, but the text around it does."""
 
 import json
-import sys
 from dataclasses import replace
-from types import ModuleType
 
 import pytest
 
@@ -169,7 +167,6 @@ def test_scenarios(tmp_path, secrets, monkeypatch):
         publish=True,
     )
     sent = []
-    monkeypatch.setitem(sys.modules, "apprise", ModuleType("apprise"))  # its import takes seconds
     monkeypatch.setattr(notify, "_send_to_url", lambda _, *message: sent.append(str(message)))
     for drill in run.drills:
         message = replace(run, drills=[drill]).notification

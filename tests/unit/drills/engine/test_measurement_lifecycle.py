@@ -21,7 +21,11 @@ from tests.support.drills.fault_families import fault_of, promises, shared_site
 from tests.support.drills.harness import Harness
 from tests.support.drills.world_state import differences_from_initial_state
 
-HOOKS = [name for name, member in vars(Measurement).items() if inspect.isfunction(member)]
+HOOKS = [
+    name
+    for name, member in vars(Measurement).items()
+    if inspect.isfunction(member) and name[0] != "_"
+]
 POLLED = ("abort_reason", "during_revert")
 BEFORE_FAULT = HOOKS[: HOOKS.index("start") + 1]
 

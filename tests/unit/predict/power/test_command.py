@@ -259,7 +259,7 @@ def test_power_forecast_uses_shutdown_times_measured_in_drills(
         return {"pve2": Observed(source="drill 7", value=400.0)}
 
     monkeypatch.setattr("blackstart.cli.power.measured_stops", measured)
-    monkeypatch.setattr("blackstart.reports.drill.previous_times.measured_stops", measured)
+    monkeypatch.setattr("blackstart.plugin.fact_fixtures.measured_stops", measured)
     _, output = site.of(HEALTHY).power("--drills", "old/drills")
     assert lines(output, "too short")[0].startswith("pve2 needs 6m57s")
     found = {it.check: it for it in site.findings("--drills=old/drills")}

@@ -371,7 +371,7 @@ CONFTEST = """
 import pytest
 from tests.support.checks.look_upgrades import answers
 from tests.support.checks.host_boots import well
-from blackstart.observe.collect.host import due
+from blackstart.predict.upgrades import collect as due
 
 @pytest.fixture(scope="session")
 def host_boot_facts():

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from blackstart.cli.watch import watch
 from blackstart.drills.safety.state_directory import machine_directory
-from blackstart.drivers import mqtt, notify
+from blackstart.drivers import notify
 from blackstart.errors import Unproven, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.results.cause import FindingRootCause
@@ -316,7 +316,10 @@ def test_watch_notification_is_still_sent_when_the_disk_is_too_full_to_save_stat
 @pytest.mark.extended
 def test_missed_nightly_run_appears_on_the_status_page_and_is_notified_once(site, monkeypatch):
     published = {}
-    monkeypatch.setattr(mqtt, "publish", lambda _, messages: published.update(messages))
+    monkeypatch.setattr(
+        "blackstart.verify.automation.publish.publish",
+        lambda _, messages: published.update(messages),
+    )
     site.declare(metrics=str(site.file.parent / "home.prom"), mqtt=site.secret("mqtt", "mqtt://x"))
     site.night()
     deadline = read_state("home").deadline

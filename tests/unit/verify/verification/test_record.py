@@ -187,7 +187,7 @@ def test_slow_verify_run_does_not_close_a_finding_that_a_newer_run_opened(home):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("writer", ["reports.findings.book", "verify.verification.stored_states"])
+@pytest.mark.parametrize("writer", ["reports.findings.store", "verify.verification.stored_states"])
 def test_disk_full_error_neither_hides_a_failed_reboot_nor_duplicates_its_history_entry(
     home, writer
 ):
