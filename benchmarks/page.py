@@ -276,6 +276,16 @@ def verify_host(result: dict[str, Any]) -> Iterator[str]:
     yield goal(f"at most 0.8 times the CPU time of {earlier}", ratio <= 0.8, f"{ratio:.2f}")
 
 
+def short_commands(result: dict[str, Any]) -> Iterator[str]:
+    """Describe the CPU time of short commands, beside an earlier version."""
+    earlier = result["earlier"]["revision"]
+    yield f"Both versions are installed from wheels, and share one CPU ({describe_rounds(result)})."
+    yield "The simulation runs two drills, and the other commands read `tests/released/0.9.0`.\n"
+    yield f"| command | CPU time | as a share of `{earlier}` |\n|---|---|---|"
+    for command, cpu_s in result["current"]["cpu_s"].items():
+        yield f"| `{command}` | {cpu_s:.1f} s | {spread(result['figures'][command])} |"
+
+
 def stored_drills(result: dict[str, Any]) -> Iterator[str]:
     """Describe how the number of stored drills affects whole commands."""
     yield "The commands run against one real host, and publish a status page and metrics. `drill`"
@@ -656,6 +666,7 @@ COMMANDS: Sections = {
     "releases": ("A drill on one host", releases),
     "gate": ("The gate of a reboot drill", gate),
     "verify_host": ("Checking one host", verify_host),
+    "short_commands": ("Start-up of short commands", short_commands),
     "after_reboot": ("From a reboot to its verdict", after_reboot),
     "containers": ("A host with 30 containers", containers),
     "twin": ("Booting a twin", twin_command),

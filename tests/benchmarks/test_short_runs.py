@@ -33,7 +33,7 @@ SHORT_RUNS = {
 """The arguments of each benchmark that brings its own hosts."""
 NEED_OUTSIDE_FILES = (
     *("after_reboot", "behaviour", "clients", "containers", "guests", "host_cost", "host_state"),
-    *("gate", "releases", "verify", "verify_host"),
+    *("gate", "releases", "short_commands", "verify", "verify_host"),
 )
 """These need an inventory of disposable hosts, an earlier installation or the reboot test suite."""
 HELPERS = ("delay_proxy", "loopback_hosts", "page")

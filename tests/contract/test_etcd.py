@@ -1,4 +1,4 @@
-"""etcd's section and parser against real members; CONTRIBUTING.md says how to install etcd."""
+"""etcd's section and parser against real members; docs/development/testing.md installs etcd."""
 
 import shutil
 import signal

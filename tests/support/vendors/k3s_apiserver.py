@@ -127,7 +127,7 @@ class ControlPlane:
 def control_plane(directory: Path) -> Iterator[ControlPlane]:
     """Yield a control plane that is ready; skip the test if its programs are not installed."""
     if missing := [it for it in PROGRAMS if shutil.which(it) is None]:
-        pytest.skip(f"needs {', '.join(missing)} on PATH; CONTRIBUTING.md says how to install them")
+        pytest.skip(f"needs {', '.join(missing)} on PATH; see docs/development/testing.md")
     plane = ControlPlane(directory, Authority.make(directory))
     try:
         plane.start_etcd()
