@@ -48,8 +48,9 @@ def record() -> None:
 
     def called(frame: FrameType, event: str, argument: object) -> None:
         code = frame.f_code
-        # An import runs the bodies of modules and classes, which are not optimised.
-        if code.co_filename not in reached and code.co_flags & CO_OPTIMIZED:
+        # An import runs the bodies of modules and classes, which are not optimised, and annotations.
+        is_function = code.co_flags & CO_OPTIMIZED and code.co_name != "__annotate__"
+        if is_function and code.co_filename not in reached:
             add(code.co_filename)
 
     def opened(event: str, arguments: tuple[object, ...]) -> None:

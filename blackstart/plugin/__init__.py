@@ -72,5 +72,6 @@ def _register_core(manager: pytest.PytestPluginManager) -> None:
         if name in sys.modules:
             fixtures = ModuleType(name)
             members = vars(sys.modules[name]).items()
-            vars(fixtures).update(pair for pair in members if not pair[0].startswith("pytest_"))
+            omitted = ("pytest_", "__dir__")
+            vars(fixtures).update(pair for pair in members if not pair[0].startswith(omitted))
             manager.register(fixtures, f"{name}-fixtures")

@@ -22,7 +22,7 @@ STOPPED = {"nodes/pve2/lxc/101/status/current": {"status": "stopped"}}
 
 
 def answers(**servers):
-    return {"names": {f"{server}/web.lab.test": answer for server, answer in servers.items()}}
+    return {"dns_answers": {f"{server}/web.lab.test": answer for server, answer in servers.items()}}
 
 
 def about_clusters(findings):
@@ -88,7 +88,7 @@ def test_guests_on_one_host_get_a_single_warning(before_reboot):
 
 
 def test_silent_dhcp_standby_is_a_gap_and_a_stopped_one_blocks(judge_clusters):
-    facts = {"offers": {"eth0": Observed(source="dhcp", value=("192.0.2.31",))}}
+    facts = {"dhcp_offers": {"eth0": Observed(source="dhcp", value=("192.0.2.31",))}}
     decision = judge_clusters(inventory=DHCP, facts=facts)
     assert not about_clusters(decision.blockers)
     assert "as a standby does" in about_clusters(decision.unread)[0].problem

@@ -192,5 +192,5 @@ def test_undeclared_ups_is_read_from_its_monitor(decide, status, expected):
 def test_api_that_did_not_answer_is_unproven(decide):
     unknown = Observed(source="api", error="timed out")
     cluster = dict.fromkeys(("quorate", "online", "votes", "quorum"), unknown)
-    decision = decide(facts={"cluster": ProxmoxClusterFacts(**cluster)})
+    decision = decide(facts={"proxmox_cluster": ProxmoxClusterFacts(**cluster)})
     assert results(decision) == unproven("tasks")

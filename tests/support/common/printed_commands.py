@@ -46,9 +46,9 @@ def commands(text: str) -> Iterator[Command]:
 def _text(node: ast.AST) -> str:
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         return node.value
-    if isinstance(node, ast.JoinedStr):
+    if isinstance(node, ast.JoinedStr | ast.TemplateStr):
         return "".join(map(_text, node.values))
-    if isinstance(node, ast.FormattedValue):
+    if isinstance(node, ast.FormattedValue | ast.Interpolation):
         return _text(node.value)
     if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add):
         return _text(node.left) + _text(node.right)

@@ -48,7 +48,8 @@ RED = [
     ),
     (
         "outlives",
-        "agreeing(dhcp={'far': dhcp(declared=seen(()), recorded=seen((entry(dynamic=True),)))}, "
+        "agreeing(dhcp={'far': dhcp(configured_host_entries=seen(()), "
+        "lease_file_host_entries=seen((entry(dynamic=True),)))}, "
         f"{NOWHERE})",
         "*box will change its address when dhcpd next starts*dynamic host entry*reserve "
         "192.0.2.61*",
@@ -65,7 +66,7 @@ RED = [
     ),
     (
         "second_server",
-        "agreeing(dhcp={'far': dhcp(partners=seen(()))})",
+        "agreeing(dhcp={'far': dhcp(failover_partners=seen(()))})",
         "*far is the only DHCP server*add a second rack controller*",
     ),
 ]
@@ -86,7 +87,7 @@ LEAVE = {
     **{"check": "dhcp_has_a_second_server", "target": "home"},
     "reason": "the second arrives in spring",
 }
-ONE_SERVER = "agreeing(dhcp={'far': dhcp(partners=seen(()))})"
+ONE_SERVER = "agreeing(dhcp={'far': dhcp(failover_partners=seen(()))})"
 
 
 @pytest.mark.extended

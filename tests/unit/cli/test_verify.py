@@ -131,7 +131,8 @@ from blackstart.model.values.observed import Observed, unknown_record
 def host_boot_facts():
     facts = unknown_record(HostBootFacts, "ssh", "denied")
     web = ServiceWithChangedFiles(unit="nginx.service", files=("/etc/nginx/nginx.conf",))
-    changed = facts.model_copy(update={"changed_services": Observed(value=(web,), source="ssh")})
+    services = Observed(value=(web,), source="ssh")
+    changed = facts.model_copy(update={"services_changed_since_start": services})
     return {"a1": changed, "box": facts, "a2": changed}
 """
 

@@ -61,7 +61,7 @@ def literals(source):
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Expr):
             skipped.add(node.value)
-        elif isinstance(node, ast.JoinedStr):
+        elif isinstance(node, ast.JoinedStr | ast.TemplateStr):
             skipped.update(node.values)
             parts = (part.value if isinstance(part, ast.Constant) else "/x" for part in node.values)
             yield "".join(parts)

@@ -27,7 +27,7 @@ UNMASKED_WRITES = (
     r"Console\((?<![\w.]Console\()",
     r"console\.Console\b",
     r"AllureFileLogger\(",
-    r"import (?:apprise|paho|smtplib|syslog)",
+    r"import (?:apprise|smtplib|syslog)|paho.mqtt.client import",
     r"<!doctype",
 )
 """The ways to emit text that apply no mask by themselves."""

@@ -319,7 +319,7 @@ from tests.support.sites.power_sites import DEAD_WINDOW
 preconditions.find_problems = lambda *_: {}  # it would query the hosts
 
 @pytest.fixture(scope="session")
-def looks():
+def raw_facts():
     ready = HypervisorAndBmcFacts()
     return {"facts": SiteFacts(taken_at=0), "hosts": DEAD_WINDOW.hosts(), "readiness": ready}
 """
