@@ -48,7 +48,7 @@ def record() -> None:
 
     def called(frame: FrameType, event: str, argument: object) -> None:
         code = frame.f_code
-        # An import runs the bodies of modules and classes, which are not optimised, and annotations.
+        # An import runs annotations, and the unoptimised bodies of modules and classes.
         is_function = code.co_flags & CO_OPTIMIZED and code.co_name != "__annotate__"
         if is_function and code.co_filename not in reached:
             add(code.co_filename)
