@@ -67,8 +67,8 @@ COMMANDS: Mapping[str, tuple[str, str]] = {
     for name, summary in group.items()
 }
 """The module and summary of each command. A module is imported only when its command runs."""
-GC_THRESHOLD = 20_000
-"""Allocations between garbage collections. Python's default of 700 costs a tenth of a command's
+GC_THRESHOLD = 100_000
+"""Allocations between garbage collections. Python's default costs a tenth of a command's
 run time, although nearly all objects stay in use."""
 EPILOG = """
 \b

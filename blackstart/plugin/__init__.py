@@ -14,7 +14,7 @@ from types import ModuleType
 import pytest
 
 from blackstart.plugin.detection import is_blackstart_source, uses_blackstart
-from blackstart.plugin.pytest_private import hide_lazy_imports
+from blackstart.plugin.pytest_private import hide_lazy_imports, skip_assertion_rewriting
 from blackstart.plugin.shared_options import claim_inventory, is_defined, share_ansible_options
 lazy from blackstart.plugin.core import load_site
 
@@ -67,6 +67,7 @@ def _activate(config: pytest.Config, parser: pytest.Parser, args: list[str]) -> 
 
 def _register_core(manager: pytest.PytestPluginManager) -> None:
     """Register the core plugin. Fixtures from ``PYTEST_PLUGINS`` override its own, as usual."""
+    skip_assertion_rewriting()
     manager.register(import_module(CORE), CORE)
     for name in os.environ.get("PYTEST_PLUGINS", "").split(","):
         if name in sys.modules:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from blackstart.plugin.pytest_private import skip_assertion_rewriting
 from blackstart.plugin.shared_options import share_ansible_options
 from blackstart.plugin.together import YOUNG
 from blackstart.runtime.processes import prepare_for_user_code
@@ -38,24 +39,9 @@ class StartupImportFinder:
         return spec if spec is not None and spec.origin is not None else None
 
 
-class UnrewrittenPackageFinder:
-    """Import finder that loads blackstart's modules from ordinary bytecode.
-
-    pytest rewrites every module of a package that has a plugin, on each run if it cannot write its
-    cache. Only the scenarios need that, because their assertions explain a failed drill.
-    """
-
-    def find_spec(
-        self, name: str, path: Sequence[str] | None, _: object = None
-    ) -> ModuleSpec | None:
-        """Find a module of blackstart that is not a scenario."""
-        is_plain = name.startswith("blackstart.") and not name.startswith("blackstart.scenarios.")
-        return PathFinder.find_spec(name, path) if is_plain else None
-
-
 def pytest_addhooks() -> None:
     """Speed up the imports of the other plugins; pytest calls no hook earlier than this one."""
-    sys.meta_path.insert(0, UnrewrittenPackageFinder())
+    skip_assertion_rewriting()
     gc.set_threshold(YOUNG)
 
 

@@ -276,9 +276,9 @@ def load_site(early_config: pytest.Config) -> None:
     Allure's, are readable only by their owner.
     """
     given = early_config.known_args_namespace
-    if given.together:
-        gc.set_threshold(YOUNG)
     if given.inventory is not None:
+        early_config.add_cleanup(partial(gc.set_threshold, *gc.get_threshold()))
+        gc.set_threshold(YOUNG)
         _filter_output(early_config)
     try:
         early_config.stash[WAIVED] = _parse_waivers(given.waive)

@@ -5,9 +5,11 @@ pytest changes the private one, a run ends at its start, before anything is arme
 """
 
 import logging
-from collections.abc import Callable, Set
+import sys
+from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass
 from functools import partial
+from importlib.machinery import ModuleSpec, PathFinder
 from types import LazyImportType
 
 import pytest
@@ -120,3 +122,24 @@ def require_supported_pytest(session: pytest.Session) -> None:
 
 def _unsupported(reason: str) -> pytest.UsageError:
     return pytest.UsageError(UNSUPPORTED.format(version=pytest.__version__, reason=reason))
+
+
+class _UnrewrittenPackageFinder:
+    """Import finder that loads blackstart's modules from ordinary bytecode.
+
+    pytest rewrites every module of a package that has a plugin, on each run if it cannot write its
+    cache. Only the scenarios need that, because their assertions explain a failed drill.
+    """
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, _: object = None
+    ) -> ModuleSpec | None:
+        """Find a module of blackstart that is not a scenario."""
+        is_plain = name.startswith("blackstart.") and not name.startswith("blackstart.scenarios.")
+        return PathFinder.find_spec(name, path) if is_plain else None
+
+
+def skip_assertion_rewriting() -> None:
+    """Keep pytest from rewriting the modules of blackstart that are imported from now on."""
+    others = (finder for finder in sys.meta_path if type(finder) is not _UnrewrittenPackageFinder)
+    sys.meta_path[:] = [_UnrewrittenPackageFinder(), *others]

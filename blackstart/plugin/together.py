@@ -32,7 +32,7 @@ INDIFFERENT = (
     *("pytest_timeout.", "anyio.", "_hypothesis_pytestplugin."),
 )
 """The modules whose hooks behave the same for every target of a check."""
-YOUNG = 50_000
+YOUNG = 100_000
 """Allocations between garbage collections. It is high, because nearly all objects stay in use."""
 
 Ending = tuple[str | None, BaseException | None]

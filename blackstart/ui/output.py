@@ -15,9 +15,9 @@ from typing import Self, TextIO
 import click
 
 from blackstart.errors import UsageError
-from blackstart.runtime.files import replacing
 from blackstart.runtime.redaction import mask_record
 from blackstart.ui.console import EscapingConsole
+lazy from blackstart.runtime.files import replacing
 
 STDOUT = Path("-")
 _STDOUTS = frozenset({STDOUT, *map(Path, ("/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"))})

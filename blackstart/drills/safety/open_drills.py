@@ -16,7 +16,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.safety.state_directory import (
     MOST_BYTES,
     read_shared,
@@ -27,6 +26,7 @@ from blackstart.drills.safety.state_directory import (
 from blackstart.errors import JournalError, UsageError
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import mask
+lazy from blackstart.drills.faults.base import FaultPlan
 lazy from blackstart.runtime.permissions import sudo_caller
 
 SUFFIX = ".open"

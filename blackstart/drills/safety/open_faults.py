@@ -14,7 +14,6 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from blackstart.drills.faults.base import PLAN, FaultPlan
 from blackstart.drills.safety.drill_cache import PerDrillResultCache
 from blackstart.drills.safety.journal import (
     BY_HAND,
@@ -31,11 +30,16 @@ from blackstart.drills.safety.open_drills import (
 )
 from blackstart.errors import JournalError
 from blackstart.model.faults.table import faults
+lazy from blackstart.drills.faults.base import PLAN, FaultPlan
 lazy from blackstart.drills.safety.open_canaries import open_canaries_in
 
 CLOSED = "fault.closed"
 REOPENED = "fault.reopened"
 """The journal step that replaces the plan of a fault which has left DHCP down, and opens it."""
+
+
+# A dataclass evaluates its annotations. This alias keeps the import lazy.
+type _Plan = FaultPlan
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +53,7 @@ class UnrevertedFault:
 
     journal: Path
     site: str
-    plan: FaultPlan
+    plan: _Plan
     listed_by: int | None = None
     inventory: str | None = None
 

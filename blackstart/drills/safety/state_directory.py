@@ -14,7 +14,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from blackstart.errors import UsageError
-from blackstart.runtime.files import replacing
+lazy from blackstart.runtime.files import replacing
 lazy from blackstart.runtime.permissions import (
     chown_to_sudo_caller,
     sync_directory,

@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterator, Mapping
 from urllib.parse import urlsplit
 
-from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
 from blackstart.model.hypervisors.guest_tools import hypervisor
 from blackstart.model.site.document import (
     Document,
@@ -22,6 +21,7 @@ from blackstart.model.site.document import (
     string_items,
     text,
 )
+lazy from blackstart.model.faults.undo import COMPOSE_PATH, SERVICE_NAME
 
 _NO_UNDO = "no fault could be undone"
 

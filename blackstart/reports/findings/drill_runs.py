@@ -8,7 +8,6 @@ from datetime import UTC, datetime, timedelta
 from itertools import dropwhile, filterfalse, islice, takewhile
 from pathlib import Path
 
-from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 from blackstart.drills.safety import journal
 from blackstart.drills.safety.journal import PLANNED
 from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
@@ -31,6 +30,7 @@ from blackstart.reports.findings.tracked_finding import (
     RecordedRun,
     id_of,
 )
+lazy from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 lazy from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 lazy from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
 lazy from blackstart.observe.suites.judge import NAME as SUITE

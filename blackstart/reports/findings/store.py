@@ -26,7 +26,6 @@ from blackstart.reports.findings.tracked_finding import (
     TrackedFinding,
     apply_runs,
 )
-from blackstart.runtime.files import locked
 lazy from blackstart.reports.findings.declarations import has_lost_declaration
 lazy from blackstart.reports.findings.drill_losses import ran_without_item, with_lost_services
 lazy from blackstart.reports.findings.migration import (
@@ -35,6 +34,7 @@ lazy from blackstart.reports.findings.migration import (
     with_identity,
 )
 lazy from blackstart.reports.findings.strengths import is_too_weak, with_stronger_failure
+lazy from blackstart.runtime.files import locked
 lazy from blackstart.runtime.permissions import private_directory, private_file, write_private
 
 FORMAT = 7

@@ -13,8 +13,8 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.model.values.observed import Record
 from blackstart.runtime.directories import VERIFIED, site_path
-from blackstart.runtime.files import locked
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
+lazy from blackstart.runtime.files import locked
 lazy from blackstart.runtime.permissions import private_directory, write_private
 lazy from blackstart.verify.automation.watch.timing import format_time
 
