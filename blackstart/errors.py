@@ -25,9 +25,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from blackstart.model.results.cause import FindingRootCause, timeout_cause
-from blackstart.model.results.fixes import map_text
 from blackstart.runtime.redaction import mask, redact
 lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.model.results.fixes import map_text
 lazy from blackstart.runtime.installation import REQUIREMENTS, install_command
 
 

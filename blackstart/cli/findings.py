@@ -35,10 +35,10 @@ from blackstart.reports.findings.table import (
 from blackstart.reports.findings.tracked_finding import UNDECLARED, VERIFY, id_of
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.output import console, write_atomically
-from blackstart.verify.verification.open_failures import open_fault_findings, repair_step
 lazy from blackstart.connect import wiring
 lazy from blackstart.ui.terminal import print_line
 lazy from blackstart.verify.automation.publish import publish_results
+lazy from blackstart.verify.verification.open_failures import open_fault_findings, repair_step
 lazy from blackstart.verify.verification.record import SiteStateStore, findings_file_of_host
 lazy from blackstart.verify.verification.services import services_to_ask
 

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from blackstart.model.outages.operation import PlannedOperation
-from blackstart.model.outages.subjects import host_of_subject
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import endpoint_parts
+lazy from blackstart.model.outages.operation import PlannedOperation
+lazy from blackstart.model.outages.subjects import host_of_subject
 lazy from blackstart.model.site.placement import with_placement
 lazy from blackstart.model.snapshots.facts import SiteFacts
 

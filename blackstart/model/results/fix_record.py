@@ -13,8 +13,8 @@ from pydantic import (
     model_validator,
 )
 
-from blackstart.model.results.fixes import Fix, FixData
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.results.fixes import Fix, FixData
 
 FIX_DATA = "fix_data"
 

@@ -1,9 +1,9 @@
 """Messages and helpers for nodes with ``ssh: none``, which are watched but not read."""
 
-from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.ip_addresses import endpoint_parts
+lazy from blackstart.model.outages.operation import PlannedOperation
 
 GRANT = "declare `ssh:` with a user and a key that can log in to the host"
 WITHOUT_SSH = (

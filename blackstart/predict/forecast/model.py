@@ -11,9 +11,9 @@ lazy from statistics import median
 
 from pydantic import Field
 
-from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.values.durations import format_duration
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.outages.operation import PlannedOperation
 
 COVERAGE = 0.9
 """The share of recovery times that forecast intervals are meant to contain."""

@@ -13,7 +13,6 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Observed, Record
-from blackstart.model.values.text import join_with_and
 from blackstart.predict.power.model import (
     FormattedSimulationInput,
     PowerSimulationReport,
@@ -21,6 +20,7 @@ from blackstart.predict.power.model import (
 )
 lazy from blackstart.model.hosts.boot import HostBootFacts
 lazy from blackstart.model.snapshots.readiness import HypervisorAndBmcFacts
+lazy from blackstart.model.values.text import join_with_and
 lazy from blackstart.predict.power.outlook import calculate_outlook
 lazy from blackstart.predict.power.setup import build_power_setup
 lazy from blackstart.predict.power.topology import PowerSetup

@@ -10,7 +10,7 @@ from blackstart.model.outages.power_history import (
 )
 from blackstart.model.values.durations import format_duration_compact
 from blackstart.model.values.observed import Record
-from blackstart.model.values.text import join_with_and
+lazy from blackstart.model.values.text import join_with_and
 
 
 class OutageLengthBound(Record):

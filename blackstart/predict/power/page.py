@@ -3,16 +3,16 @@
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
-from xml.etree.ElementTree import Element, SubElement
+lazy from xml.etree.ElementTree import Element, SubElement
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.observed import Record
 from blackstart.predict.power.forecast import PowerForecast, format_input_with_source
-from blackstart.predict.power.timeline import draw_timeline
-from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.ui import web
 lazy from blackstart.model.repairs.display import fix_fields
 lazy from blackstart.predict.power import report as text
+lazy from blackstart.predict.power.timeline import draw_timeline
+lazy from blackstart.runtime.permissions import private_directory, write_private
+lazy from blackstart.ui import web
 
 
 class SavedPowerForecast(Record):

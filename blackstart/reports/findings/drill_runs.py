@@ -13,10 +13,6 @@ from blackstart.drills.safety.journal import PLANNED
 from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
-from blackstart.model.results import offline
-from blackstart.model.results.fixes import (
-    join_fixes,
-)
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
@@ -32,6 +28,10 @@ from blackstart.reports.findings.tracked_finding import (
 )
 lazy from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
 lazy from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
+lazy from blackstart.model.results import offline
+lazy from blackstart.model.results.fixes import (
+    join_fixes,
+)
 lazy from blackstart.model.results.workloads import INVARIANTS as WORKLOAD_INVARIANTS
 lazy from blackstart.observe.suites.judge import NAME as SUITE
 lazy from blackstart.reports.drill.previous_times import fault_took_effect

@@ -12,9 +12,9 @@ from pathlib import Path
 from blackstart.model.faults.parameters import BY_NAME, Value, strongest
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.reports.drill.twin_drills import drill_directory
-from blackstart.reports.findings.drill_losses import with_lost_services
 from blackstart.reports.findings.drill_runs import read_summary
 from blackstart.reports.findings.tracked_finding import RecordedRun, TrackedFinding
+lazy from blackstart.reports.findings.drill_losses import with_lost_services
 
 SET = "--set"
 STRONGER = "; in a stronger drill: "

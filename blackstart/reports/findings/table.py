@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
+lazy from rich.table import Table
 
 from blackstart.model.results.reasons import with_plain_name
 from blackstart.model.results.verdict import Verdict

@@ -15,7 +15,6 @@ from pydantic import Field
 from blackstart.drills.safety.scenario_id import ScenarioId
 from blackstart.model.faults.strength import FaultStrength
 from blackstart.model.hosts.races import StartupRace
-from blackstart.model.results import offline
 from blackstart.model.results.finding import (
     LEFT_STOPPED,
     RECONNECTS,
@@ -32,6 +31,7 @@ from blackstart.model.site.tolerances import OFFLINE_PREFIX
 from blackstart.model.values.observed import Record
 lazy from blackstart.model.outages.operation import COLD_START
 lazy from blackstart.model.repairs.display import append_fix
+lazy from blackstart.model.results import offline
 lazy from blackstart.model.results.applicability import not_applicable_reasons
 lazy from blackstart.model.values.ages import format_age
 lazy from blackstart.observe.suites.judge import NAME as SUITE

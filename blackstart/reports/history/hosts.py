@@ -12,7 +12,7 @@ from blackstart.model.site.without_ssh import optional_nodes
 from blackstart.reports.findings.tracked_finding import ON_TWINS
 from blackstart.reports.history.record import DrillHistory, open_failures
 from blackstart.reports.history.verifications import HostVerifyResult, VerifyHistory
-from blackstart.reports.titles import drill_title
+lazy from blackstart.reports.titles import drill_title
 
 WORST_FIRST = (Verdict.FAIL, Verdict.UNPROVEN, Verdict.PASS)
 

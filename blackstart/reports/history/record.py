@@ -25,13 +25,13 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import ForecastCalibration, ForecastScore
-from blackstart.reports.drill.budget import TimeBudget, applied_budget
-from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
-from blackstart.reports.drill.summary import DrillSummary, stored_summary
 from blackstart.reports.drill.twin_drills import twin_drill_directories
 from blackstart.runtime.redaction import mask_record
 lazy from blackstart.predict.forecast.scoring import summarise_accuracy
+lazy from blackstart.reports.drill.budget import TimeBudget, applied_budget
 lazy from blackstart.reports.drill.missing_time import explain_missing_time
+lazy from blackstart.reports.drill.previous_times import is_effective_real_drill, recovery_times_of
+lazy from blackstart.reports.drill.summary import DrillSummary, stored_summary
 lazy from blackstart.runtime.permissions import private_directory, private_file
 
 # --- Scheduled runs that never started, and so left no drill behind.

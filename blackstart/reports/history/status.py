@@ -32,9 +32,9 @@ from blackstart.reports.history.record import (
     open_failures,
 )
 from blackstart.reports.history.verifications import VerifyHistory, describe_problem
-from blackstart.reports.titles import drill_title
 lazy from blackstart.model.values.text import count, join_with_and
 lazy from blackstart.reports.findings.table import open_critical_findings, overdue_findings
+lazy from blackstart.reports.titles import drill_title
 
 MAX_NAMES = 3
 OUTAGES = {

@@ -9,13 +9,12 @@ from datetime import datetime
 from typing import Any
 
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
+lazy from rich.table import Table
 
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.durations import format_duration
 from blackstart.predict.forecast.model import COVERAGE, ForecastCalibration
-from blackstart.predict.forecast.report import measured_score
 from blackstart.reports.colours import COLOURS
 from blackstart.reports.history.hosts import WORST_FIRST
 from blackstart.reports.history.record import (
@@ -29,6 +28,7 @@ from blackstart.reports.history.record import (
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.ui.terminal import print_text
+lazy from blackstart.predict.forecast.report import measured_score
 
 COLUMNS = ("drill", "last", "result", "recovery", "earlier", "runs", "last passed")
 MOST = 5

@@ -14,13 +14,13 @@ from pydantic import AwareDatetime, Field
 from blackstart.errors import UsageError
 from blackstart.loader.stored import load_record
 from blackstart.model.outages.impact import scope_of
-from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
 from blackstart.model.results.finding import Finding, FindingOrigin, decide
-from blackstart.model.results.fixes import for_pasting
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.results.verify_result import VERDICTS, VerifyResult
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
+lazy from blackstart.model.outages.operation import COLD_START, REBOOT, PlannedOperation
+lazy from blackstart.model.results.fixes import for_pasting
 
 FORMAT = 2
 """Format 1 may have withdrawn fixes."""

@@ -6,11 +6,6 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from blackstart.drills.safety.open_faults import (
-    UnrevertedFault,
-    find_open_faults,
-    open_faults_of_other_sites,
-)
 from blackstart.drills.safety.scenario_id import retest_arguments
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.errors import UsageError
@@ -20,7 +15,6 @@ from blackstart.model.results.applicability import apply_not_applicable
 from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, FindingImpact, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.ages import format_age
 from blackstart.reports.findings.tracked_finding import (
     NEWLY_HIDDEN,
     ON_TWINS,
@@ -28,6 +22,12 @@ from blackstart.reports.findings.tracked_finding import (
     TrackedFinding,
 )
 from blackstart.runtime.invocation import blackstart_command, program_command
+lazy from blackstart.drills.safety.open_faults import (
+    UnrevertedFault,
+    find_open_faults,
+    open_faults_of_other_sites,
+)
+lazy from blackstart.model.values.ages import format_age
 
 RECORD_IS_READABLE = "record_is_readable"
 

@@ -5,7 +5,6 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 
 from blackstart.errors import BlackstartError
-from blackstart.model.outages.operation import PlannedOperation
 from blackstart.model.results.finding import (
     OPEN_FAULT,
     Finding,
@@ -20,6 +19,7 @@ from blackstart.reports.findings.store import FindingStore, load_current_finding
 from blackstart.reports.history.verifications import read_result
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.verify.verification import open_failures
+lazy from blackstart.model.outages.operation import PlannedOperation
 
 ONLY_OWN, OF_CHANGE = "own", "change"
 """The subdirectories for results of ``--only-own`` and of a change, which are not the site's."""

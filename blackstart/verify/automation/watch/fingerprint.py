@@ -14,10 +14,10 @@ from functools import partial
 from pydantic import AwareDatetime
 
 from blackstart.drivers import sections
-from blackstart.model.outages.subjects import AT_ONCE
 from blackstart.model.values.observed import Record
 lazy from blackstart.drivers.base import CommandRunner
 lazy from blackstart.drivers.timeouts import gather
+lazy from blackstart.model.outages.subjects import AT_ONCE
 
 _SCRIPTS = sections.ShellScriptFile(__file__)
 _TIMEOUTS_S = {"kernel": 10, "packages": 30, "files": 60}
