@@ -15,6 +15,8 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+lazy import results
+
 from blackstart.connect.wiring import connect
 from blackstart.loader.inventory import load
 from blackstart.observe.hoststate.reading.site_readers import reader_for
@@ -92,8 +94,6 @@ def main() -> None:
     if not options.earlier:
         print_reads(options.inventory, options.host)
         return
-    import results  # noqa: PLC0415 - it needs this release
-
     figures: dict[str, list[float]] = {}
 
     def measure(name: str, python: str) -> None:

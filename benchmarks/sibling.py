@@ -35,6 +35,7 @@ from blackstart.practice.rack.phases import PhaseProgressDisplay
 from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from tests import programs
+lazy from tests.support.servers.sshd import running
 
 MAC, ADDRESS = "52:54:00:00:00:10", IPv4Interface("10.0.2.15/24")
 ANSWERS = LiveVmProbeResults((LiveVmAddress(MAC, ADDRESS, (22,), str(ADDRESS.network[2])),))
@@ -78,8 +79,6 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     rounds = parser.parse_args().rounds
     programs.to_path()
-    from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
-
     base, emulator = prepare(PhaseProgressDisplay())
     runs: dict[str, list[float]] = defaultdict(list)
     with (

@@ -44,6 +44,7 @@ from blackstart.practice.rack.twin_demo import host as demo
 from blackstart.practice.rack.twin_demo.tour import prepare
 from blackstart.runtime.invocation import module_command
 from tests import programs
+lazy from tests.support.servers.sshd import running
 
 TIMEOUT_S = 900.0
 MIB = 1 << 20
@@ -186,8 +187,6 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     rounds = parser.parse_args().rounds
     programs.to_path()
-    from tests.support.servers.sshd import running  # noqa: PLC0415 - looks for sshd when imported
-
     image, emulator = prepare(PhaseProgressDisplay())
     runs: dict[str, list[dict[str, float]]] = defaultdict(list)
     with (

@@ -19,6 +19,7 @@ import threading
 from typing import NoReturn
 
 import pytest
+lazy from _pytest.runner import runtestprotocol  # the switch must work without this name
 
 SWITCH = "BLACKSTART_SPEED_PATCHES"
 ENABLED = os.environ.get(SWITCH) != "0"
@@ -45,9 +46,6 @@ class BriefReports:
         needs_all_reports = option.verbose > 0 or option.durations is not None or option.xmlpath
         if needs_all_reports or not hasattr(item.config, "workerinput"):
             return None
-        # Imported here, so that the switch still works with a pytest that lacks this name.
-        from _pytest.runner import runtestprotocol  # noqa: PLC0415
-
         reports = runtestprotocol(item, log=False, nextitem=nextitem)
         has_passed = all(report.passed for report in reports)
         for report in reports:

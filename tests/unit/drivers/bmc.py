@@ -14,6 +14,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+lazy from pyghmi.ipmi.bmc import Bmc as Server
+lazy from pyghmi.ipmi.private.serversession import ServerSession
+
 USER, PASSWORD = "ops", "correct-horse"
 STATUS, CONTROL, PRIVILEGE = "0/1", "0/2", "6/59"
 """Requests as network function and command: Get Chassis Status, Chassis Control, Set Session
@@ -55,9 +58,6 @@ def answering(answers: Answers) -> Iterator[Bmc]:
 
 def serve(answers: Answers) -> None:
     """Answer until the process is stopped."""
-    from pyghmi.ipmi.bmc import Bmc as Server  # noqa: PLC0415 - only there
-    from pyghmi.ipmi.private.serversession import ServerSession  # noqa: PLC0415
-
     plain, opened = (
         ServerSession.handle_client_request,
         ServerSession.create_open_session_response,

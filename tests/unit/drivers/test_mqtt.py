@@ -10,6 +10,7 @@ from typing import Any
 from uuid import uuid4
 
 import pytest
+lazy from paho.mqtt.subscribe import simple
 
 from blackstart.drivers import mqtt
 from blackstart.drivers.timeouts import gather, in_background
@@ -62,8 +63,6 @@ def broker() -> Iterator[int]:
 
 def kept(port: int, topics: list[str], count: int) -> dict[str, Any]:
     """What the broker keeps, as Home Assistant gets it when it starts."""
-    from paho.mqtt.subscribe import simple  # noqa: PLC0415
-
     asked = {"client_id": uuid4().hex, "msg_count": count, "retained": True}
     found = gather(
         {"broker": lambda: simple(topics, hostname="127.0.0.1", port=port, **asked)},

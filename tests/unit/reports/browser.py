@@ -12,6 +12,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
+lazy from selenium.common.exceptions import TimeoutException
+lazy from selenium.webdriver.support.wait import WebDriverWait
 
 from tests import programs
 
@@ -58,9 +60,6 @@ class Browser:
 
     def shows(self, text: str) -> None:
         """Wait until the page shows a text. Fails with what it shows instead."""
-        from selenium.common.exceptions import TimeoutException  # noqa: PLC0415 - may be missing
-        from selenium.webdriver.support.wait import WebDriverWait  # noqa: PLC0415
-
         try:
             WebDriverWait(self.driver, WAIT_S).until(lambda _: text in self.text())
         except TimeoutException:
