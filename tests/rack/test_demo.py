@@ -24,6 +24,6 @@ def test_four_faults_pass(tmp_path):
     assert {summary["fault"]: summary["verdict"] for summary in summaries} == dict.fromkeys(
         ("memory", "service-restart", "nas-stop", "reboot"), "pass"
     )
-    assert not any(summary["simulated"] for summary in summaries)
+    assert not any(summary.get("simulated") for summary in summaries)
     report = (tmp_path / "reports/html/index.html").read_text()
     assert all(file.parent.name in report for file in files)
