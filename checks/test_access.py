@@ -35,13 +35,14 @@ def test_ssh_login_survives_a_reboot(host: str, host_boot_facts: BootFactsByHost
 
     Notes: Evaluates ``sshd -T`` for the login's user and source address, including ``Match``
     blocks: listen addresses and ports, ``PermitRootLogin``, allowed and denied users and groups,
-    authentication methods, and the key files and their permissions. Not checked: other users'
-    logins, key algorithms, and the ports of a socket unit.
+    authentication methods, and the key files and their permissions. On the host itself, the
+    recent logins in its journal are evaluated instead. Not checked: other users' logins, key
+    algorithms, and the ports of a socket unit.
     """
     boot = HostBootView(host_boot_facts, host)
     login = boot.ssh_login_after_reboot
     if login.state == "absent":
-        boot.skip("the host was not reached through an sshd that systemd starts")
+        boot.skip("no login has gone through an sshd that systemd starts")
     if login.state == "invalid":
         boot.skip("the sshd configuration is invalid; see services_accept_their_settings")
     if login.state == "unprivileged":
@@ -70,8 +71,8 @@ def test_saved_firewall_accepts_the_same_connections(
 ) -> None:
     """The firewall rules loaded at boot accept every connection that the live rules accept.
 
-    This covers blackstart's own ssh login, each listening port, and traffic that the host forwards
-    to its uplink.
+    This covers blackstart's own ssh login, each listening port, each port that a container
+    publishes, and traffic that the host forwards to its uplink.
 
     Notes: Supports nftables, ufw and saved iptables rules; forwarding is checked only with
     nftables. An nftables file is loaded into an empty network namespace. Only definite differences

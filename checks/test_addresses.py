@@ -3,6 +3,8 @@
 For the full table, run ``blackstart addresses --inventory FILE``.
 """
 
+from typing import NoReturn
+
 import pytest
 
 from blackstart.checking import Unproven, expect_no_address_findings
@@ -10,6 +12,8 @@ from blackstart.facts import Inventory, SiteFacts
 from blackstart.helpers.addresses import node_address_book_row
 from blackstart.helpers.guests import is_undeclared, without_undeclared_guests
 from blackstart.helpers.network import guest_address_book_row
+from blackstart.model.hypervisors.guest_network import NicAddressConfig
+from blackstart.model.results.cause import FindingRootCause
 
 pytestmark = pytest.mark.check
 
@@ -21,8 +25,18 @@ def with_maas(inventory: Inventory) -> None:
         pytest.skip("the inventory does not declare MAAS")
 
 
+def _skip_without_server(name: str, configured: NicAddressConfig | None) -> NoReturn:
+    """End the check of a machine whose DHCP server was not read: as a gap, if it has a lease."""
+    problem = f"no DHCP server that was read assigns the address of {name} by its MAC"
+    if configured is None or configured.mode != "dhcp":
+        pytest.skip(problem)
+    fix = "reserve the address in your DHCP server, and declare that server in `dhcp:` if you can"
+    cause = FindingRootCause(f"DHCP server of {name}", problem, fix)
+    raise Unproven(problem, because=cause, blocks=False)
+
+
 def _skip_unless_compared(inventory: Inventory, facts: SiteFacts, name: str) -> None:
-    """Skip an undeclared guest, and a node that is not a client of a DHCP server that was read."""
+    """Skip an undeclared guest or a static node. An unknown DHCP server is a gap."""
     if name in inventory.guests:
         if is_undeclared(inventory.guests[name]):
             pytest.skip(f"the inventory declares no address for {name}")
@@ -31,7 +45,7 @@ def _skip_unless_compared(inventory: Inventory, facts: SiteFacts, name: str) -> 
     if row.configured is not None and row.configured.mode == "static":
         pytest.skip(f"{name} has a static address")
     if not row.is_compared:
-        pytest.skip(f"no DHCP server that was read assigns the address of {name} by its MAC")
+        _skip_without_server(name, row.configured)
 
 
 @pytest.mark.claim(severity="critical", breaks="address", incident="2025-07-27-addresses-moved")
@@ -67,7 +81,11 @@ def test_address_outlives_a_dhcp_restart(
     name = node_or_guest
     _skip_unless_compared(inventory, facts, name)
     if inventory.maas is None and not inventory.dhcp:
-        pytest.skip("the inventory declares no DHCP server")
+        is_guest = name in inventory.guests
+        row = (guest_address_book_row if is_guest else node_address_book_row)(
+            inventory, facts, name
+        )
+        _skip_without_server(name, row.configured)
     if name in inventory.guests and inventory.guests[name].address.version == 6:
         raise Unproven(
             f"cannot tell whether {name} gets its IPv6 address from a DHCP lease; if the address "

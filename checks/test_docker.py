@@ -110,8 +110,8 @@ def test_engine_keeps_its_directory(
 ) -> None:
     """Docker's data directory is the ``data-root`` that ``daemon.json`` specifies.
 
-    If the setting changed after Docker started, Docker starts without its containers at the next
-    boot.
+    If the setting was changed or removed after Docker started, Docker starts without its containers
+    at the next boot.
     """
     facts = boot_facts(host_boot_facts, host)
     docker = docker_facts(facts)

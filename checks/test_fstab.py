@@ -20,6 +20,7 @@ from blackstart.checking import (
     skip_if_container,
     value_of,
 )
+from blackstart.checking.stacked_mounts import find_unordered_sources
 from blackstart.facts import FstabLine, HostBootFacts, Inventory
 from blackstart.helpers.findings import (
     DAEMON_RELOAD_COMMAND,
@@ -514,3 +515,31 @@ def test_declared_type_is_the_real_one(host: str, host_boot_facts: BootFactsByHo
     if unknown:
         specs = ", ".join(line.spec for line in unknown)
         raise Unproven(f"{facts.devices.source}: no file system type is reported for {specs}")
+
+
+@pytest.mark.claim(severity="warning", breaks="boot")
+def test_mounts_wait_for_their_sources(host: str, host_boot_facts: BootFactsByHost) -> None:
+    """A mount that combines directories of other mounts is mounted after those.
+
+    systemd mounts them all at once. An overlay, or a mergerfs pool whose pattern matches
+    directories on its disks, then starts without the files of a slow disk.
+    """
+    boot = HostBootView(host_boot_facts, host)
+    early = [*find_unordered_sources(boot.fstab, boot.units)]
+    boot.expect(
+        not early,
+        "; ".join(
+            f"{line.path} may be mounted before {', '.join(paths)}, and then lacks the files there"
+            for line, paths in early
+        ),
+        lines=[line for line, _ in early],
+        fix=join_fixes(
+            edit_lines_command(
+                [line],
+                f"add {','.join(REQUIRES[1] + path for path in paths)} to its options",
+                then=DAEMON_RELOAD_COMMAND,
+            )
+            for line, paths in early
+        ),
+        items=(line.path for line, _ in early),
+    )

@@ -18,6 +18,7 @@ from blackstart.helpers.boot import (
     state_of,
 )
 from blackstart.helpers.docker import find_dynamic_address_uses
+from blackstart.observe.hoststate.diagnosing.container_addresses import RESERVE_ADDRESSES
 
 pytestmark = pytest.mark.check
 
@@ -31,10 +32,10 @@ def test_services_rely_on_no_unsaved_change(
     A common example is ``chmod 666`` on Docker's socket or on a USB stick's serial port.
 
     Notes: Covers the permissions of sockets and devices, links in /dev, directories in /run that
-    hold a service's socket or PID file, groups that a service's user has left, and bind mounts and
-    devices of containers that are gone from the host. A change passes if the last boot made it, or
-    if a boot script repeats it. Not checked: rootless containers' permissions, and programs that
-    do not run at the moment.
+    hold a service's socket or PID file, groups that a service's user has left, open files that its
+    user may no longer write, and bind mounts and devices of containers that are gone from the host.
+    A change passes if the last boot made it, or if a boot script repeats it. Not checked: rootless
+    containers' permissions, and programs that do not run at the moment.
     """
     expect_no_lost_changes(host, host_boot_facts, host_states, certain=True)
 
@@ -128,3 +129,27 @@ def test_containers_are_not_reached_by_dynamic_addresses(
     expect(not certain, problem, evidence=state.engines.source, fix=fix, items=items)
     if uses:
         raise Unproven(problem, fix=fix, blocks=False)
+
+
+@pytest.mark.claim(severity="warning", breaks="boot")
+def test_fixed_container_addresses_stay_free(
+    host: str, host_boot_facts: BootFactsByHost, host_states: Mapping[str, HostState]
+) -> None:
+    """No container's fixed address is one that Docker may give to another container first.
+
+    At boot, Docker starts all containers at once, and ignores ``depends_on``. Those without a fixed
+    address take the lowest ones of their network's range.
+    """
+    state = state_of(host, boot_facts(host_boot_facts, host), host_states)
+    exposed = [item for item in value_of(state.engines).values() if item.contested_addresses]
+    expect(
+        not exposed,
+        "; ".join(
+            f"container {item.name} does not start if another one takes its fixed address "
+            f"{', '.join(item.contested_addresses)} first"
+            for item in exposed
+        ),
+        evidence=f"ssh {host}: docker network inspect",
+        fix=RESERVE_ADDRESSES,
+        items=(item.name for item in exposed),
+    )

@@ -22,6 +22,7 @@ from blackstart.checking.state_gaps import (
 )
 from blackstart.errors import Unproven
 from blackstart.linux import databases
+from blackstart.model.results.cause import FindingRootCause
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
 from blackstart.observe.hoststate.agent.mounts import is_below
 from blackstart.observe.hoststate.agent.walk import SCRATCH
@@ -115,8 +116,13 @@ def expect_no_kubernetes_risks(
         if state.workloads.value or error_kind(state.workloads) is StateReadErrorKind.UNAVAILABLE:
             raise unavailable_part_error(host, state.workloads.error or "pods were only counted")
     require_guest_states(host, states[0])
-    if not nodes:
-        pytest.skip("no Kubernetes node was found on the host, or in a guest that can be entered")
+    if nodes:
+        return
+    if has_kubelet:
+        problem = f"a kubelet runs on {host}, but none of the usual kubeconfig files was found"
+        raise Unproven(problem, because=FindingRootCause(f"pods of {host}", problem), blocks=False)
+    require_guest_states(host, states[0], without_agent=True)
+    pytest.skip("no Kubernetes node runs on the host, or in one of its guests")
 
 
 def find_unstartable_pods(node: KubernetesNode) -> Iterator[KubernetesWorkloadRisk]:

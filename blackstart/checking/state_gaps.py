@@ -51,13 +51,18 @@ def with_declared_guests(state: HostState, host_states: Mapping[str, HostState])
     return state.model_copy(update={"guest_states": separate | state.guest_states})
 
 
-def require_guest_states(host: str, state: HostState) -> None:
-    """Raise a non-blocking ``Unproven`` if reading a host's guests has failed or is disabled."""
+def require_guest_states(host: str, state: HostState, *, without_agent: bool = False) -> None:
+    """Raise a non-blocking ``Unproven`` if reading a host's guests has failed or is disabled.
+
+    With ``without_agent``, a guest that can never be entered counts too.
+    """
     gaps = [
         f"{guest.label}: {guest.not_entered}"
         for guest in guests_of(state).values()
         if guest.is_seen_running and not (guest.has_login or guest.is_temporary)
-        if guest.read_failed or guest.not_entered == ENTERING_DISABLED
+        if guest.read_failed
+        or guest.not_entered == ENTERING_DISABLED
+        or (without_agent and guest.not_entered and guest.key not in state.guest_states)
     ]
     if reason := state.unread.get("hypervisor") or "; ".join(gaps):
         problem = f"pods and DNS lookups in the guests of {host} were not examined ({reason})"

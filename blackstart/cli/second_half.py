@@ -47,6 +47,7 @@ from blackstart.runtime.signals import signals_as_interrupts
 from blackstart.ui.terminal import echo
 from blackstart.verify.automation.own_reboot import append_to_log, publish_run
 from blackstart.verify.automation.schedule import reject_environment_secrets
+from blackstart.verify.verification.earlier_losses import judge_earlier_losses
 
 
 @contextmanager
@@ -88,7 +89,13 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
     gap = measure_gap(journal.of(REBOOTING)[0], began_at, environ.get(SHUTDOWN_VARIABLE, ""))
     clock = ShiftedClock(gap.offset_s)
     options = DrillOptions(
-        begin["scenario"], begin["budget_s"], None, directory, directory.parent, machine_directory()
+        begin["scenario"],
+        begin["budget_s"],
+        None,
+        directory,
+        directory.parent,
+        machine_directory(),
+        judge_earlier_losses=partial(judge_earlier_losses, directory.parent),
     )
     printer = ProgressPrinter(
         clock, partial(append_to_log, checkpoint.run), recorded.begin_entry.at

@@ -33,6 +33,7 @@ from blackstart.runtime.directories import DRILLS, SiteDirectories, using_direct
 from blackstart.runtime.invocation import inventory_file, module_command
 from blackstart.runtime.signals import child_environment
 from blackstart.verify.verification.blockers import DrillBlocker, drill_blockers
+from blackstart.verify.verification.earlier_losses import judge_earlier_losses
 from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.status import read_site_status
 
@@ -54,7 +55,11 @@ def with_known_state(
     if (run := config.stash[RESULTS].run_of(request.node)) is not None:
         run.on_close.append(partial(_note_damage, config))
         run.on_close.append(lambda _: _add_to_record(inventory, terms.drills))
-    return replace(terms, known_failures=partial(_known_failures, inventory, terms.drills))
+    return replace(
+        terms,
+        known_failures=partial(_known_failures, inventory, terms.drills),
+        judge_earlier_losses=partial(judge_earlier_losses, terms.drills),
+    )
 
 
 def _known_failures(inventory: Inventory, drills: Path) -> tuple[Finding, ...]:

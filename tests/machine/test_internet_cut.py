@@ -1,6 +1,7 @@
 """The rules of ``internet-cut-off`` on a real kernel, with a mock internet in a namespace."""
 
 import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
@@ -46,6 +47,34 @@ ip -n {name} route add default via 172.{net}.0.1
 """
 SERVER = "[Socket]\nListenStream=80\nBindIPv6Only=both\nNetworkNamespacePath=/run/netns/far"
 
+DNS = f"""\
+import socket, struct, sys, threading
+ADDRESSES = {{"public6": "{PUBLIC_6}", "nas": "10.0.0.5", "nas6": "{LOCAL[2]}"}}
+def serve(address):
+    server = socket.socket(type=socket.SOCK_DGRAM)
+    server.bind((address, 53))
+    while True:
+        query, client = server.recvfrom(512)
+        text = ADDRESSES.get(query[13:13 + query[12]].decode(), "{PUBLIC}")
+        data = socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
+        record = struct.pack("!HHHIH", 0xC00C, 28 if ":" in text else 1, 1, 60, len(data)) + data
+        header = query[:2] + struct.pack("!5H", 0x8580, 1, 1, 0, 0)
+        server.sendto(header + query[12:] + record, client)
+if not sys.argv[1:]:
+    threading.Thread(target=serve, args=["{PUBLIC}"]).start()
+    serve("{LOCAL[0]}")
+name = b"".join(bytes([len(label)]) + label.encode() for label in sys.argv[2].split("."))
+client = socket.socket(type=socket.SOCK_DGRAM)
+client.settimeout(1)
+try:
+    query = struct.pack("!6H", 7, 256, 1, 0, 0, 0) + name + bytes([0, 0, 1, 0, 1])
+    client.sendto(query, (sys.argv[1], 53))
+    print(client.recv(512) and "reply")
+except OSError as error:
+    print(type(error).__name__)
+"""
+"""A resolver on the router and on the internet, or with arguments, its client."""
+
 
 class LoggedIn:
     """Runs commands as if over ssh from the neighbour."""
@@ -78,6 +107,8 @@ def host(tmp_path_factory):
         booted.machine.unit("web.service", "[Service]", "ExecStart=/bin/sleep infinity")
         booted.machine.unit("web.socket", SERVER)
         booted.run("systemctl start web.socket")
+        booted.run(f"cat >/run/dns.py <<'END'\n{DNS}END")
+        booted.run("systemd-run -q -p NetworkNamespacePath=/run/netns/far python3 /run/dns.py")
         yield replace(booted, site=replace(booted.site, runner=LoggedIn(booted.machine)))
 
 
@@ -107,6 +138,58 @@ def test_host_and_its_containers_lose_only_the_internet(host, end):
     assert host.run("nft list ruleset") == before
 
 
+def look_up(host, server, name, client=""):
+    enter = f"nsenter --net=/run/netns/{client} " if client else ""
+    output = host.run(f"{enter}python3 /run/dns.py {server} {name}").strip()
+    return "timeout" if "timeout" in output.lower() else output
+
+
+def test_public_names_time_out_at_any_resolver_while_local_ones_work(host):
+    router, own_name = LOCAL[0], f"{host.run('uname -n').strip()}.lan"
+    assert look_up(host, PUBLIC, "public.example") == look_up(host, router, "public") == "reply"
+
+    plan = host.inject(cut_off_internet("a1"))
+
+    for client in ("", "container"):
+        assert look_up(host, PUBLIC, "public.example", client) == "timeout"
+        assert look_up(host, router, f"public.{'x' * 60}.example", client) == "timeout"
+        assert look_up(host, router, "public6.example", client) == "timeout"
+        assert look_up(host, router, "nas.example", client) == "reply"
+    assert look_up(host, router, "nas6.example") == "reply"
+    assert look_up(host, router, "public.example", "guest") == "reply"
+    # sudo and sshd make these lookups, which must not wait.
+    assert look_up(host, router, own_name) == "reply"
+    assert look_up(host, PUBLIC, own_name) == "PermissionError"
+    assert look_up(host, PUBLIC, "13.0.0.10.in-addr.arpa") == "PermissionError"
+    host.revert(plan)
+    assert look_up(host, router, "public.example") == "reply"
+
+
+def test_replies_over_tls_are_counted(host):
+    server = "import socket; socket.create_server(('', 853)).accept()[0].send(b'x')"
+    host.run(f'systemd-run -q -p NetworkNamespacePath=/run/netns/far python3 -c "{server}"')
+    plan = host.inject(cut_off_internet("a1"))
+    (step,) = changes_of(plan)
+    assert "packets 0" in host.run(step.count_encrypted_command())
+
+    host.run(f"until bash -c 'cat </dev/tcp/{LOCAL[0]}/853'; do sleep 0.2; done")
+
+    assert "packets 1" in host.run(step.count_encrypted_command())
+    host.revert(plan)
+
+
+def test_ports_of_a_machine_are_tested_without_a_connection(host):
+    script = (
+        "from blackstart.observe.hoststate.guests.probe.network import _open_ports; "
+        f"print(_open_ports('{LOCAL[0]}', [22, 80]))"
+    )
+    command = ["nsenter", f"--net={host.machine.own_network}", sys.executable, "-c", script]
+    accepted = host.run("nsenter --net=/run/netns/far ss -Hltn sport 80")
+
+    assert subprocess.run(command, capture_output=True, text=True, check=True).stdout == "[80]\n"
+    assert host.run("nsenter --net=/run/netns/far ss -Hltn sport 80") == accepted
+
+
 def test_cut_covers_established_connections_and_new_container_networks(host):
     script = f"exec 3<>/dev/tcp/{PUBLIC}/80; until [ -e /run/send ]; do sleep 0.1; done; "
     host.run(f"systemd-run --quiet --unit=sender bash -c '{script}echo x >&3; sleep 99'")
@@ -134,6 +217,8 @@ def test_guest_is_cut_off_on_the_bridge_without_its_neighbour(host):
 
     assert online_clients(host) == {"", "container", "neighbour"}
     assert reaches(host, LOCAL[0], "guest")
+    assert look_up(host, LOCAL[0], "public.example", "guest") == "timeout"
+    assert look_up(host, LOCAL[0], "nas.example", "guest") == "reply"
     assert not host.holds(undo.proof())
     host.run(f"{undo.command()}; {undo.proof()}")
     assert reaches(host, PUBLIC, "guest")

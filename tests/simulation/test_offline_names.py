@@ -8,6 +8,8 @@ import pytest
 
 from blackstart import cut_off_internet, restart_service
 from blackstart.drivers.base import CommandResult
+from blackstart.model.results.offline import INVARIANT
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Tolerance
 from blackstart.observe.hoststate.clients.model import HostConnectivityState
 from blackstart.observe.hoststate.model import (
@@ -19,7 +21,6 @@ from blackstart.observe.hoststate.model import (
 from blackstart.observe.hoststate.reading import agent_runner
 from blackstart.practice.simulation.world import SimulatedSiteState
 from blackstart.reports.drill.directory import read_directory
-from blackstart.reports.drill.key_points import warnings_of
 from blackstart.reports.drill.summary import summary_of
 from tests.support.drills.fault_families import shared_site
 from tests.support.drills.harness import Harness
@@ -120,8 +121,8 @@ class OfflineDrill:
         harness = replace(harness, given=replace(harness.site, state_readers={"box": self.host}))
         self.verdict = harness.run(CUT, then=then)
         self.summary = summary_of(read_directory(harness.drills / "one"))
-        self.warnings = [*warnings_of(self.summary)]
-        self.outcome = "warning" if self.verdict == "pass" and self.warnings else self.verdict
+        self.reasons = [item.reason for item in self.summary.invariants if item.name == INVARIANT]
+        self.doubts = [item.reason for item in self.summary.judgements_with(Verdict.UNPROVEN)]
         self.cut_s = harness.journal().of("fault.closed")[-1].at - (self.host.began_at or 0)
 
 
@@ -130,8 +131,8 @@ class OfflineDrill:
     [
         pytest.param(record(), "pass", 0, id="local record"),
         pytest.param(cached(100), "fail", 100, id="expires in time"),
-        pytest.param(cached(86400), "warning", 0, id="outlasts the cut"),
-        pytest.param(stale, "warning", 0, id="served after its expiry"),
+        pytest.param(cached(86400), "unproven", 0, id="outlasts the cut"),
+        pytest.param(stale, "unproven", 0, id="served after its expiry"),
         pytest.param(cached(1, PUBLIC), "pass", 0, id="public address"),
         pytest.param(cached(1, "0.0.0.0"), "pass", 0, id="blocked"),
     ],
@@ -141,9 +142,9 @@ def test_name_that_points_into_the_site_must_resolve_without_a_cache(
 ):
     drill = OfflineDrill(tmp_path, [page(WIKI)], {WIKI: lookup})
 
-    assert drill.outcome == outcome
+    assert drill.verdict == outcome
     assert cut_s <= drill.cut_s < cut_s + 70
-    assert all(WIKI in text for text in drill.warnings)
+    assert all(WIKI in text for text in drill.doubts)
     assert {server for request in drill.host.requests for server in request["servers"]} == {OWN}
 
 
@@ -167,7 +168,7 @@ def test_lost_name_fails_with_advice_and_a_path_that_tolerates_it(tmp_path, exch
     assert f"box could not resolve {WIKI} during the cut (SERVFAIL)" in failure.reason
     assert "add a record" in failure.fix
     assert drill.host.requests[0]["names"] == [WIKI]
-    assert OfflineDrill(tmp_path / "again", *arguments, tolerate=[failure.path]).outcome == "pass"
+    assert OfflineDrill(tmp_path / "again", *arguments, tolerate=[failure.path]).verdict == "pass"
 
 
 @pytest.mark.extended
@@ -179,19 +180,19 @@ def test_many_lost_names_are_one_failure(tmp_path):
     (failure,) = (item for item in drill.summary.invariants if item.verdict == "fail")
     path = failure.fix.split("`tolerate:` ")[1].strip("'")
     assert "and 6 more" in failure.reason
-    assert OfflineDrill(tmp_path / "again", *arguments, tolerate=[path]).outcome == "pass"
+    assert OfflineDrill(tmp_path / "again", *arguments, tolerate=[path]).verdict == "pass"
 
 
 @pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("case", "outcome"),
     [
-        ({"resolver": ROUTER, "records": {WIKI: cached(100, is_renewed=True)}}, "warning"),
-        ({"then": [restart_service("box", "docker")], "records": {WIKI: cached(200)}}, "warning"),
+        ({"resolver": ROUTER, "records": {WIKI: cached(100, is_renewed=True)}}, "unproven"),
+        ({"then": [restart_service("box", "docker")], "records": {WIKI: cached(200)}}, "unproven"),
         ({"exchanges": [page(WIKI), local_record(WIKI)], "records": {WIKI: cached(200)}}, "pass"),
         ({"exchanges": [page("wiki.lan")], "records": {"wiki.lan": cached(200)}}, "pass"),
         ({"resolver": PUBLIC}, "fail"),
-        ({"resolver": PUBLIC, "exchanges": [page(WIKI), local_record("nas.lan")]}, "warning"),
+        ({"resolver": PUBLIC, "exchanges": [page(WIKI), local_record("nas.lan")]}, "unproven"),
         ({"resolver": PUBLIC, "exchanges": [page(WIKI), local_record(WIKI)]}, "pass"),
         ({"resolver": PUBLIC, "exchanges": [page(upstreams=[WIKI]), local_record(WIKI)]}, "fail"),
         ({"tolerate": ["offline/hosts/box/units/nginx.service"]}, "pass"),
@@ -207,7 +208,7 @@ def test_circumstances_decide_without_a_longer_cut(tmp_path, case, outcome):
         tmp_path, **{"exchanges": [page(WIKI)], "records": {WIKI: cached(1)}} | case
     )
 
-    assert drill.outcome == outcome
+    assert drill.verdict == outcome
     assert drill.cut_s < 100
 
 
@@ -219,7 +220,7 @@ def test_alias_of_a_public_name_is_lost_although_the_site_has_its_record(tmp_pat
     )
 
     assert (
-        OfflineDrill(tmp_path, [alias], {"wiki.lan": cached(100, is_alias=True)}).outcome == "fail"
+        OfflineDrill(tmp_path, [alias], {"wiki.lan": cached(100, is_alias=True)}).verdict == "fail"
     )
 
 
@@ -230,16 +231,16 @@ def test_page_that_shows_an_error_only_during_the_cut_is_a_warning(tmp_path):
 
     drill = OfflineDrill(tmp_path, [before], {"state": changed})
 
-    assert drill.outcome == "warning"
-    assert drill.warnings[0].startswith("box: during the cut, nginx")
+    assert drill.verdict == "unproven"
+    assert drill.doubts[0].startswith("box: during the cut, nginx")
 
 
 @pytest.mark.extended(keep=1)
 @pytest.mark.parametrize(
     ("lookup", "outcome"),
     [
-        (cached(300, PUBLIC), "warning"),
-        (cached(300), "warning"),
+        (cached(300, PUBLIC), "unproven"),
+        (cached(300), "unproven"),
         (record(), "pass"),
         (None, "pass"),
     ],
@@ -256,15 +257,16 @@ def test_upstream_of_a_restarted_proxy_is_not_put_into_the_cache(tmp_path, looku
     drill = OfflineDrill(tmp_path, [proxy], records, then=[restart_service("box", "docker")])
 
     assert [request["is_cut"] for request in drill.host.requests] == [True]
-    assert drill.outcome == outcome
-    assert all(f"{CDN} still resolved for the restart" in text for text in drill.warnings)
+    assert drill.verdict == outcome
+    assert all(f"{CDN} still resolved for the restart" in text for text in drill.doubts)
 
 
 def test_resolver_that_refuses_queries_gets_none_and_the_result_says_so(tmp_path):
     drill = OfflineDrill(tmp_path, [page(WIKI)], {}, ROUTER, refused={ROUTER: ("nas.lan",)})
 
     assert not drill.host.requests
-    assert f"{WIKI} could not be looked up" in drill.warnings[0]
+    assert drill.verdict == "pass"
+    assert f"not looked up: {WIKI}" in drill.reasons[0]
 
 
 @pytest.mark.extended(keep=1)
@@ -280,15 +282,15 @@ def test_resolver_that_refuses_queries_gets_none_and_the_result_says_so(tmp_path
     ],
     ids=["name", "address", "redirect", "local", "blocked", "unknown name"],
 )
-def test_page_that_needs_a_public_server_is_one_warning(tmp_path, reply, records, expected):
+def test_page_that_needs_a_public_server_is_one_doubt(tmp_path, reply, records, expected):
     drill = OfflineDrill(tmp_path, [page(**reply), page("panel", **reply)], records)
 
-    assert drill.verdict == "pass"
-    assert [expected in text for text in drill.warnings] == [True] * bool(expected)
+    assert drill.verdict == ("unproven" if expected else "pass")
+    assert [expected in text for text in drill.doubts] == [True] * bool(expected)
 
 
 @pytest.mark.extended
 def test_page_is_not_blamed_for_links_to_its_own_public_name(tmp_path):
     drill = OfflineDrill(tmp_path, [page(WIKI, resource_hosts=[WIKI])], {WIKI: cached(1, PUBLIC)})
 
-    assert drill.outcome == "pass"
+    assert drill.verdict == "pass"

@@ -123,7 +123,7 @@ def test_cold_start_gets_the_checks_that_a_reboot_does_not(site_with):
     site = site_with()
     cold_start = plan_of("cold-start", "debian-13-docker", nodes_down=("docker1",))
     assert any("power" in gap for gap in run_gate(site, cold_start).gaps)
-    assert run_gate(site, reboot()).gaps == []
+    assert not any("power" in gap for gap in run_gate(site, reboot()).gaps)
 
 
 @pytest.mark.parametrize(("guest", "is_blocked"), [("web", True), ("pihole", False)])
@@ -135,7 +135,8 @@ def test_guest_reboot_gets_only_the_checks_of_its_guest(site_with, guest, is_blo
 
 def test_unproven_check_is_a_named_gap(site_with):
     result = run_gate(site_with(docker1="== refused\nunchecked ssh.service needs root\n"), reboot())
-    assert (result.blockers, len(result.gaps)) == ([], 1)
+    new_gaps = {*result.gaps} - {*run_gate(site_with(), reboot()).gaps}
+    assert (result.blockers, len(new_gaps)) == ([], 1)
 
 
 def test_node_without_a_login_is_a_gap(site_with):

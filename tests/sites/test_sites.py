@@ -17,8 +17,10 @@ from blackstart.model.results.finding import decide
 from tests.support.sites import site_loader
 from tests.support.sites.site_checks import checked
 
-OWNERS_WORD = re.compile(r"power_returns_by_itself|configuration_copy_.*")
-"""No host shows what follows a power cut, or where copies are kept: both are declared."""
+OWNERS_WORD = re.compile(
+    r"power_returns_by_itself|configuration_copy_.*|every_source_agrees|address_outlives_a_dhcp.*"
+)
+"""No host shows what follows a power cut, where copies are kept, or a router's reservations."""
 
 
 def thankful(path: Path) -> set[str]:

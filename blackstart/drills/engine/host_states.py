@@ -33,7 +33,6 @@ from blackstart.model.snapshots.cluster import Cluster
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.behaviour.silence import has_steady_writer
-from blackstart.observe.hoststate.changes import StateRegression
 from blackstart.observe.hoststate.changes_builder import OfflineScope
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.model import HostState
@@ -68,8 +67,8 @@ lazy from blackstart.observe.hoststate.waiting.waiter import (
     TimestampedHostState,
 )
 
-FORMAT = 7
-"""Formats 1 to 6 lack some fields of the states, which all have defaults."""
+FORMAT = 8
+"""Formats 1 to 7 lack some fields of the states, which all have defaults."""
 FILE = "host-states.json"
 
 
@@ -436,10 +435,6 @@ class DrillHostStates:
     def attribute_losses(self, host: str, causes: Mapping[str, LossCause]) -> None:
         """Record the causes of a host's losses, by their paths."""
         self._records[host] = replace(self._records[host], causes=causes)
-
-    def add_warnings(self, host: str, warnings: Sequence[StateRegression]) -> None:
-        """Record warnings about a host that its comparison cannot find."""
-        self._records[host] = replace(self._records[host], warnings=warnings)
 
     def judge_damage(self) -> Iterator[Judgement]:
         """Report the file systems that the last read found damaged."""

@@ -292,5 +292,5 @@ def _as_differences(table: HostStateDiff) -> list[FactDifference]:
             tolerated=row.details if row.result == "tolerated" else None,
         )
         for row in table.rows
-        if row.result != "warning"
+        if row.result not in ("doubt", "warning")
     ]

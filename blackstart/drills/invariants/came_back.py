@@ -12,7 +12,7 @@ from blackstart.model.results.monitor_results import MonitoringComparison
 from blackstart.model.results.verdict import Judgement, Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.snapshots.k3s_facts import KUBERNETES
-from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions, rules_for
 from blackstart.observe.hoststate.diagnosing.assessment import (
     RecoveryAssessment,
@@ -60,7 +60,6 @@ class HostStatesAroundFault:
         races: The boot race behind each loss that has one, by key.
         fault: The drill's fault, on this host's clock.
         causes: The causes that measurements have found, by the path of the loss.
-        warnings: The warnings that measurements have added.
     """
 
     before: HostState | None
@@ -75,7 +74,6 @@ class HostStatesAroundFault:
     monitors: MonitoringComparison = field(default_factory=MonitoringComparison)
     refused_user: str = ""
     causes: Mapping[str, LossCause] = field(default_factory=dict)
-    warnings: Sequence[StateRegression] = ()
 
     def rules(self, inventory: Inventory, host: str) -> StateComparisonOptions:
         """Return the rules by which this host's states are compared."""
@@ -93,9 +91,7 @@ class HostStatesAroundFault:
             replace(loss, explanation=loss.explanation + self.monitors.describe_effects(loss.path))
             for loss in result.losses
         )
-        keys = {warning.key for warning in result.warnings}
-        added = (warning for warning in self.warnings if warning.key not in keys)
-        return replace(result, losses=tuple(losses), warnings=(*result.warnings, *added))
+        return replace(result, losses=tuple(losses))
 
 
 def judge_hosts(

@@ -1,6 +1,6 @@
 """The options of one drill run, and the interface of drill observers."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
@@ -9,8 +9,10 @@ from pathlib import Path
 from typing import Any, Final, Literal, NoReturn, Protocol
 
 from blackstart.drills.faults.base import FaultPlan
+from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.parameters import Value
 from blackstart.model.results.finding import Finding
+from blackstart.model.results.verdict import Judgement
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.forecast.model import PastDrill
@@ -149,6 +151,7 @@ class DrillOptions:
     - ``schedule``: the name of the schedule that started the drill, if any.
     - ``named``: the scenario was selected by its name, not as one of many.
     - ``known_failures``: returns the open critical findings, which may explain a loss.
+    - ``judge_earlier_losses``: judges what earlier drills lost, as far as the plans affect it.
     - ``gate``: checks what the plans take down; twins, simulations and replays have none.
     - ``confirm``: asks the user whether to run the drill despite the gate's blockers.
     - ``settings``: the fault parameters from ``--set``.
@@ -177,6 +180,9 @@ class DrillOptions:
     named: bool = True
     gate: Gate | None = None
     known_failures: Callable[[], Sequence[Finding]] = tuple
+    judge_earlier_losses: Callable[[SiteDrivers, Sequence[FaultPlan]], Iterable[Judgement]] = (
+        lambda *_: ()
+    )
     confirm: Callable[[str], bool] | None = None
     settings: Mapping[str, Value] = field(default_factory=dict)
     duration: float | Literal["auto"] | None = None

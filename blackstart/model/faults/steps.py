@@ -23,6 +23,8 @@ class HostCommandStep(BaseModel):
 
     kind: str
     """The step's name in journals."""
+    computed_text: ClassVar[str] = "(?!)"
+    """Matches the parts of its commands that are computed from its fields, for the simulation."""
 
 
 class LeftoverCheck(NamedTuple):

@@ -73,6 +73,15 @@ class InterfaceAddresses:
                         "forward", "tcp", client, INTERNET, EPHEMERAL, 443, inner, outer
                     )
 
+    def to_forwarded_port(
+        self, protocol: str, target: Address, port: int
+    ) -> Iterator[FirewallPacket]:
+        """Yield the first packet from a client on each uplink to a server behind the host."""
+        for name, own in self.addresses:
+            is_uplink = name in self.uplinks and own.version == target.version
+            for client in _neighbours(own)[:1] if is_uplink else ():
+                yield FirewallPacket("forward", protocol, client, target, EPHEMERAL, port, name)
+
 
 def _neighbours(own: Interface) -> list[Address]:
     candidates = (ip_address(str(it)) for it in islice(own.network.hosts(), 3))

@@ -15,8 +15,8 @@ class SshLoginObstacle(Record):
 class SshLoginAfterReboot(Record):
     """Whether sshd's configuration on disk would still accept the login that blackstart used.
 
-    ``state`` is ``absent`` if the login is not served by an sshd under systemd, and ``invalid`` if
-    sshd rejects its configuration as a whole.
+    On the host itself, that is a recent login of one of its users. ``state`` is ``absent`` if the
+    login is not served by an sshd under systemd, and ``invalid`` if sshd rejects its configuration.
     """
 
     state: Literal["checked", "absent", "invalid", "unprivileged"]

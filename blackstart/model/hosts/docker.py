@@ -106,7 +106,7 @@ class DockerFacts(Record):
     Attributes:
         engine: ``absent`` if not installed; ``down`` if not queried, since that would start it.
         home: The data directory.
-        next_home: The data directory that ``daemon.json`` sets, if it does.
+        next_home: The data directory after its next start, if ``daemon.json`` decides that.
         version: The engine's version; read only where containers share a network.
         locked: Whether the swarm's managers need a key after each start of the engine.
         volatile: The type of each mounted path below /run, /tmp and /dev/shm: ``directory``,

@@ -44,8 +44,9 @@ OFFER_CAME_BACK = "dhcp_offer_came_back"
 CAME_BACK = "host_came_back"
 """The check that compares a host with its state before its last reboot."""
 LEFT_STOPPED = "nothing_is_left_stopped"
-RECONNECTS = "services_reconnect"
 """The warning about what the owner stopped around a reboot, and has not started again."""
+RECONNECTS = "services_reconnect"
+"""A warning in the records of version 0.9.0, which the next complete ``verify`` closes."""
 
 
 class FindingImpact(StrEnum):
@@ -451,8 +452,8 @@ def expired_acceptance_findings(inventory: Inventory, today: date) -> tuple[Find
 def _urgency_sort_key(finding: Finding) -> tuple[bool | str, ...]:
     """Sort a lost quorum first, then by impact, and a reboot's losses before predictions."""
     critical = finding.severity is Severity.CRITICAL
-    is_prediction = finding.check not in (CAME_BACK, RECONNECTS)
+    is_prediction = finding.check != CAME_BACK
     stops_dns = finding.check in _DNS_OUTAGES
     impact = (not finding.awaits_quorum, not (finding.blocks_boot or stops_dns), not critical)
-    is_general = not (critical or finding.predicts_loss or finding.check == RECONNECTS)
+    is_general = not (critical or finding.predicts_loss)
     return *impact, is_general, is_prediction, not stops_dns, finding.check, finding.target

@@ -12,8 +12,11 @@ STEP = "hosts.compared"
 COPY_OF = "copy of "
 """The start of the ``host`` of a guest's restored copy."""
 NOT_RECONNECTED = "not reconnected"
-"""The ``after`` of a warning about a service that has lost its database or broker."""
+"""The ``after`` of a doubt about a service that has lost its database or broker."""
+MAY_BE_BROKEN = "may be broken"
+"""How pages describe a service about which there is a doubt."""
 COLUMNS = ("host", "result", "item", "before", "after", "details")
+type DifferenceResult = Literal["lost", "consequence", "doubt", "warning", "tolerated"]
 
 
 def service_path(host: str, key: str) -> str:
@@ -26,7 +29,7 @@ def service_path(host: str, key: str) -> str:
 class HostStateDifference(Record):
     """One difference. ``path`` names it in ``tolerate:``, and ``details`` explain it."""
 
-    result: Literal["lost", "consequence", "warning", "tolerated"]
+    result: DifferenceResult
     path: str
     before: str
     after: str

@@ -13,11 +13,12 @@ from pydantic import Field
 from blackstart.model.results.fix_record import RecordWithFix
 lazy from blackstart.model.repairs.display import append_fix
 
-DRILL_FORMAT = 4
+DRILL_FORMAT = 5
 """The format of a drill's journal and summary. In format 1, paths and fixes are in sentences,
 and the verdict is that of the ``drill.fault`` block, not of its test. Format 3 added the times of
 a reboot and the factor of scaled budgets, and marks late recoveries and what is not applicable.
-Format 4 marks a drill that ran on the machine that it affected, and may span its reboot."""
+Format 4 marks a drill that ran on the machine that it affected, and may span its reboot.
+Format 5 has doubts among the differences of a host, where format 4 has warnings."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 

@@ -46,16 +46,15 @@ class RecoveryPendingReason(Enum):
     """Nothing will bring it back, so it has only the settle time."""
     UNREAD = auto()
     """It could not be read this time. It is awaited like a missing item."""
+    DOUBTFUL = auto()
+    """It shows a sign of a loss that waiting cannot confirm, so it has only the settle time."""
 
     def verdict(self, still_starting: Verdict) -> Verdict:
         """Return the verdict for an item that has this status when the wait ends."""
         if self is RecoveryPendingReason.STARTING:
             return still_starting
-        return (
-            Verdict.UNPROVEN
-            if self in (RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING)
-            else Verdict.FAIL
-        )
+        is_lost = self in (RecoveryPendingReason.MISSING, RecoveryPendingReason.FINAL)
+        return Verdict.FAIL if is_lost else Verdict.UNPROVEN
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +96,7 @@ class StateRegression(RecordWithFix):
         looping: Whether it is in a restart loop, which may still end.
         is_recovering: Whether it is catching up, so that a timeout does not prove a loss.
         is_unconfirmed: Whether it may have worked all along, which only a later read can show.
+        is_doubt: Whether it is an observed sign of a loss that no read can confirm.
         due_s: Within how many seconds its present or next attempt will have ended, if known.
         ended_s: How many seconds ago it stopped, if the host has recorded that.
         began_at: The Unix time at which the kernel recorded it.
@@ -124,6 +124,7 @@ class StateRegression(RecordWithFix):
     looping: bool = Field(default=False, exclude=True)
     is_recovering: bool = Field(default=False, exclude=True)
     is_unconfirmed: bool = Field(default=False, exclude=True)
+    is_doubt: bool = Field(default=False, exclude=True)
     due_s: float = Field(default=0.0, exclude=True)
     ended_s: float | None = Field(default=None, exclude=True)
     began_at: float | None = Field(default=None, exclude=True)
@@ -163,7 +164,7 @@ class HostStateChanges(Record):
 
     - ``lost``: what worked before and does not now.
     - ``unread``: what could not be compared.
-    - ``pending``: what is still starting, so that only a later comparison can decide.
+    - ``pending``: what is still starting or in doubt, so that only a later comparison can decide.
     - ``changed``: the old and new versions of packages.
     - ``questions``: new versions of configuration files that packages left next to the old ones.
     - ``warnings``: differences that may be intended. One without a fix is only a change to name.
@@ -197,6 +198,11 @@ class HostStateChanges(Record):
     redundancy: dict[str, str] = Field(default_factory=dict, exclude=True)
     moves: tuple[str, ...] = Field(default=(), exclude=True)
     ages: dict[str, float] = Field(default_factory=dict, exclude=True)
+
+    @property
+    def doubts(self) -> tuple[StateRegression, ...]:
+        """Return the observed signs of a loss that no read can confirm."""
+        return tuple(problem for problem in self.pending if problem.is_doubt)
 
     @property
     def describe_compared(self) -> str:

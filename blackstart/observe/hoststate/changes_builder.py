@@ -131,6 +131,16 @@ class HostStateChangesBuilder:
         else:
             self.add_loss(part, text, fix, subject, **more)
 
+    def add_doubt(self, part: str, text: str, subject: str, *, fix: str, **more: Any) -> None:
+        """Record an observed sign of a loss, with what would settle it.
+
+        In a twin or a restored backup, the copy itself may explain the sign, so it is a warning.
+        """
+        if self.rules.isolated or self.rules.older:
+            self.add_warning(part, text, subject, fix=fix, **more)
+        else:
+            self.add_pending(part, text, subject, fix=fix, is_doubt=True, **more)
+
     def add_warning(self, part: str, text: str, subject: str, *, fix: str, **more: Any) -> None:
         """Record a difference that may be intended, with what the owner should do or check."""
         self.warnings.append(

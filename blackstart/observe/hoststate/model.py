@@ -267,6 +267,7 @@ class RunningContainer(Record):
         compose_edit: Unused; states of version 0.6.0 have a command here.
         id: The start of its id.
         fixed_addresses: Those of its ``addresses`` that its definition sets.
+        contested_addresses: Those of them that Docker may give to another container at a boot.
         ephemeral_databases: The directories of its databases that are in its writable layer or an
             anonymous volume, if that was read. Those of SQLite have the seconds from the creation
             of the container to the last write.
@@ -285,6 +286,7 @@ class RunningContainer(Record):
     restart: str = ""
     compose_edit: str = ""
     fixed_addresses: tuple[str, ...] = ()
+    contested_addresses: tuple[str, ...] = ()
     id: str = ""
     ephemeral_databases: dict[str, float | None] | None = None
 
@@ -595,7 +597,8 @@ class UnsavedChange(Record):
 
     Attributes:
         kind: The ``permissions`` of a socket or device, a ``directory`` in /run, a ``group`` that
-            its user has left, the missing ``source`` of a container's mount, or a ``link`` in /dev.
+            its user has left, the missing ``source`` of a container's mount, a ``link`` in /dev,
+            or an open ``file`` that its user may no longer write.
             A ``setting`` is ``now`` in effect, while the file ``path`` has the value ``at_boot``.
         owner: The unit, or ``container KEY``; empty if no user of the change is known. For a
             setting, the subject of the loss that a comparison would report.
@@ -605,7 +608,7 @@ class UnsavedChange(Record):
         doubt: What would prevent a loss, to follow "unless"; empty if the loss is certain.
     """
 
-    kind: Literal["permissions", "directory", "group", "source", "link", "setting"]
+    kind: Literal["permissions", "directory", "group", "source", "link", "file", "setting"]
     owner: str
     setting: str = ""
     path: str = ""
@@ -649,6 +652,7 @@ class HostState(Record):
     ``unsaved_changes`` are not compared either: checks predict losses from them.
     ``lost_volumes`` says what is wrong with each volume of an earlier state's stopped containers.
     ``stray_files`` were written since an earlier state, below its mount points that are now bare.
+    ``pool_branches`` has the directories that each mergerfs mount combines.
     ``boot_jobs`` is ``None`` if the crontabs were not read.
     """
 
@@ -702,6 +706,7 @@ class HostState(Record):
     maas_records: tuple[tuple[str, str, str], ...] = ()
     lost_volumes: dict[str, str] = {}
     stray_files: dict[str, StrayFiles] = {}
+    pool_branches: dict[str, tuple[str, ...]] = {}
     boot_jobs: tuple[BootJob, ...] | None = None
     taken_at: int = 0
     containers_read_at: int = 0

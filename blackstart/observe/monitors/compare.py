@@ -341,13 +341,11 @@ class _MonitorSnapshotComparer:
             )
         elif expected and not expected.is_steady:
             self.totals.warnings.append(f"{text}; its target was not steadily green before")
-        elif not is_proven:
-            self.totals.warnings.append(f"{text}; the budget ended before it was seen to persist")
-            self._await(f"the alert {alert.name} to end")
         else:
             text += f", {duration(round(self.after.at - outage.recovered_at))} after the recovery"
+            text += "" if is_proven else "; the budget ended before it was seen to persist"
             subject = HealthyMonitorTarget(name=alert.name, machine=machine, owner=alert.unit)
-            if self._report(subject, Verdict.FAIL, text):
+            if self._report(subject, Verdict.FAIL if is_proven else Verdict.UNPROVEN, text):
                 self._await(f"the alert {alert.name} to end")
 
 

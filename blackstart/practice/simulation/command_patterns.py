@@ -227,8 +227,10 @@ def _pattern_with_field_groups(line: str, step: HostCommandStep) -> re.Pattern[s
     names = {str(value): name for name, value in fields.items() if value not in ("", 0)}
     values = [re.escape(value) for value in sorted(names, key=len, reverse=True)]
     parts: list[str] = []
-    for part in re.split(f"({'|'.join([*values, '[0-9]+'])})", line):
-        if part not in names:
+    for part in re.split(f"({'|'.join([step.computed_text, *values, '[0-9]+'])})", line):
+        if re.fullmatch(step.computed_text, part):
+            parts.append(f"(?:{step.computed_text})")
+        elif part not in names:
             parts.append("[0-9]+" if part.isdecimal() else re.escape(part))
         else:
             group = rf"(?P<{names[part]}>\S+?)"

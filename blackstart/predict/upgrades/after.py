@@ -13,7 +13,6 @@ from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
-from blackstart.observe.hoststate.diagnosing.reconnect_findings import reconnect_findings
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import HostUpgradeFacts, kernel_rollback
@@ -82,13 +81,12 @@ def _compare_with_saved_state(
         run.inventory, host, kept.state, reading.state, run.now.date()
     ).with_logs(reading.logs)
     result = with_diagnoses(with_lost_races(result, reading.races))
-    changes, has_failed = result.changes, not all(it.is_pending for it in result.losses)
+    changes, has_failed = result.changes, not all(it.is_pending for it in result.confirmed_losses)
     back = _rollback_options_after(run, host, reading, changes) if has_failed else []
     run.add_finding(KEPT, host, Verdict.PASS)
     evidence = (f"compared with {file}", *(f"rollback: {it}" for it in back))
     retry = run.command("--after upgrade")
     run.findings += comparison.comparison_findings(result, evidence, retry)
-    run.findings += reconnect_findings(result)
     _report_waiting_kernel(run, host, changes)
     if changes.has_version_changes:
         title = f"upgraded since {format_time(kept.taken_at)}"

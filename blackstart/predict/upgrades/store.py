@@ -15,8 +15,8 @@ from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private
 
 STATES = VERIFIED / "before-upgrade"
-FORMAT = 8
-"""Formats 1 to 7 lack some fields, which all have defaults."""
+FORMAT = 9
+"""Formats 1 to 8 lack some fields, which all have defaults."""
 
 
 class PreUpgradeState(Record):

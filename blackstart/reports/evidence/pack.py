@@ -33,11 +33,11 @@ from blackstart.reports.findings.tracked_finding import TrackedFinding
 from blackstart.reports.history.record import MissedScheduledRun, missed_runs
 from blackstart.runtime.redaction import mask_record
 
-FORMAT = 6
+FORMAT = 7
 """The format of new packs; older ones stay readable. Format 2 added notifications and ``missed``.
 Since format 3, the generated sentences in ``summary.json`` may differ between versions.
 Format 4 added the path, cause and fix of a failure, and the result and attachments of the test.
-Formats 5 and 6 contain a drill of format 3 and 4."""
+Formats 5 to 7 contain a drill of format 3 to 5."""
 MANIFEST, SIGNATURE, PAGE, DRILL = "manifest.json", "manifest.json.sig", "report.html", "drill/"
 FINDINGS = "findings.json"
 _FINDINGS = TypeAdapter(tuple[TrackedFinding, ...])

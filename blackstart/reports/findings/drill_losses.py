@@ -59,7 +59,8 @@ def is_still_lost(drills: Path, finding: TrackedFinding, state: HostState) -> bo
     if before is None:
         return False
     paths = lost_paths(finding, before, after)
-    return concerns_any(compare(before, state).lost, finding.target, paths)
+    changes = compare(before, state)
+    return concerns_any((*changes.lost, *changes.doubts), finding.target, paths)
 
 
 def with_lost_services(drills: Path, finding: TrackedFinding) -> TrackedFinding:

@@ -13,6 +13,8 @@ from blackstart.drills.safety.journal import PLANNED
 from blackstart.drills.safety.scenario_id import REHEARSALS, function_of
 from blackstart.errors import JournalError
 from blackstart.model.faults import strength
+from blackstart.model.results.finding import Severity
+from blackstart.model.results.invariant_names import CAME_BACK
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.questions import is_symptom
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
@@ -26,7 +28,14 @@ from blackstart.reports.findings.tracked_finding import (
     RecordedRun,
     id_of,
 )
-lazy from blackstart.drills.faults.base import AFFECTED, COMBINED, NOTICES, PLAN, PREDICTIONS
+lazy from blackstart.drills.faults.base import (
+    AFFECTED,
+    COMBINED,
+    NOTICES,
+    PLAN,
+    PREDICTIONS,
+    FaultPlan,
+)
 lazy from blackstart.model.network.dhcp_clients import LEASE_CLIENTS
 lazy from blackstart.model.results import offline
 lazy from blackstart.model.results.fixes import (
@@ -166,17 +175,19 @@ def _source(summary: DrillSummary) -> str:
 def _combine(
     summary: DrillSummary, judgements: Sequence[Judgement], details: FailureDetails
 ) -> CheckResultInRun:
-    """Combine the judgements of one invariant on one target."""
+    """Combine the judgements of one invariant on one target. A doubt opens a finding too."""
     verdicts = {judgement.verdict for judgement in judgements}
     monitors = summary.monitors if judgements[0].name == MONITORS_AGREE else None
     untested = monitors.untested if monitors else ()
-    if Verdict.FAIL not in verdicts:
-        verdict = worst(verdicts) if _counts_passes(summary) else Verdict.UNPROVEN
-        return CheckResultInRun(verdict, unread=untested)
+    doubts = {row.path for host in summary.hosts for row in host.rows if row.result == "doubt"}
     by_path: dict[str, list[Judgement]] = {}
     for judgement in judgements:
-        if judgement.verdict is Verdict.FAIL:
+        is_doubt = judgement.name == CAME_BACK and judgement.path in doubts
+        if judgement.verdict is Verdict.FAIL or is_doubt:
             by_path.setdefault(judgement.path, []).append(judgement)
+    if not by_path:
+        verdict = worst(verdicts) if _counts_passes(summary) else Verdict.UNPROVEN
+        return CheckResultInRun(verdict, unread=untested)
     causes = {path: _cause(summary, path, own, details) for path, own in by_path.items()}
     is_complete = _counts_passes(summary) and summary.hosts and Verdict.UNPROVEN not in verdicts
     return CheckResultInRun(Verdict.FAIL, causes=causes, unread=untested if is_complete else ("",))
@@ -201,7 +212,8 @@ def _cause(
             dict.fromkeys(name for drill in suspects for name in drill.targets)
         )
     details = details.model_copy(update=update)
-    return CheckResultInRun(Verdict.FAIL, problem, details=details, fix=fix)
+    severity = Severity.CRITICAL if failures[0].verdict is Verdict.FAIL else Severity.WARNING
+    return CheckResultInRun(Verdict.FAIL, problem, severity, details, fix)
 
 
 def _target(summary: DrillSummary, judgement: Judgement) -> str:
@@ -229,15 +241,20 @@ def _fold_symptoms(
                 break
 
 
+def stored_plans(directory: Path) -> list[FaultPlan]:
+    """Return the plans of a drill's faults; none if its journal cannot be read."""
+    try:
+        entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)
+        return [PLAN.validate_python(entry.data["plan"]) for entry in entries]
+    except JournalError, ValueError, LookupError:
+        return []
+
+
 def _plan_digest(summary: DrillSummary, directory: Path) -> str:
     """Identify a real drill's faults and targets, without their strength; empty if unknown."""
     if summary.twin or function_of(summary.scenario) in REHEARSALS:
         return ""
-    try:
-        entries = journal.read(directory / journal.FILE_NAME).of(PLANNED)
-        plans = [PLAN.validate_python(entry.data["plan"]) for entry in entries]
-    except JournalError, ValueError, LookupError:
-        return ""
+    plans = stored_plans(directory)
     faults = [
         (
             (plan.fault, plan.target, sorted(plan.stopped_units)),

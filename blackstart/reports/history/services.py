@@ -6,13 +6,12 @@ from datetime import datetime, timedelta
 
 from blackstart.model.results.finding import (
     CAME_BACK,
-    RECONNECTS,
     SERVICE_ANSWERS,
     Finding,
     FindingOrigin,
     Severity,
 )
-from blackstart.model.results.host_comparison import NOT_RECONNECTED
+from blackstart.model.results.host_comparison import MAY_BE_BROKEN
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.history.hosts import WORST_FIRST, VerificationMethod
 from blackstart.reports.history.status import StoredSiteStatus
@@ -62,11 +61,7 @@ def service_rows(
     }
     rows = {}
     for name in site.services.get(host, {}):
-        problems = (
-            _finding_row(site, host, name, critical),
-            _drill_problem_row(drilled.get(name)),
-            _reconnect_row(site, host, name),
-        )
+        problems = _finding_row(site, host, name, critical), _drill_problem_row(drilled.get(name))
         problem = min(filter(None, problems), key=_worst_first, default=None)
         rows[name] = problem or _proof_row(site, host, name, drilled.get(name))
     for row in survival.rows:
@@ -109,13 +104,6 @@ def _finding_row(
     return None
 
 
-def _reconnect_row(site: StoredSiteStatus, host: str, name: str) -> ServiceStatusRow | None:
-    for finding in site.findings:
-        if (finding.check, finding.target) == (RECONNECTS, host) and name in finding.services:
-            return ServiceStatusRow(name, Verdict.UNPROVEN, NOT_RECONNECTED, site.book.verified)
-    return None
-
-
 def _drill_problem_row(row: ServiceSurvivalRow | None) -> ServiceStatusRow | None:
     """Return a service's worst failure that is not closed, or an unproven drill of the service."""
     if row is None:
@@ -125,8 +113,8 @@ def _drill_problem_row(row: ServiceSurvivalRow | None) -> ServiceStatusRow | Non
         for result in results:
             if result.finding in FAILURES:
                 verdict, text = FAILURES[result.finding]
-            elif result.cause == NOT_RECONNECTED:
-                verdict, text = Verdict.UNPROVEN, f"{NOT_RECONNECTED} in a drill"
+            elif result.cause == MAY_BE_BROKEN:
+                verdict, text = Verdict.UNPROVEN, f"{MAY_BE_BROKEN} in a drill"
             elif result is results[0] and result.is_target and _is_unproven(result):
                 verdict, text = Verdict.UNPROVEN, "unproven in a drill"
             else:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from blackstart.drills.invariants import came_back
 from blackstart.model.outages.subjects import ProbeTargetTreeNode
-from blackstart.model.results.host_comparison import NOT_RECONNECTED
+from blackstart.model.results.host_comparison import MAY_BE_BROKEN, NOT_RECONNECTED
 from blackstart.model.results.offline import OfflineLoss
 from blackstart.model.results.reasons import OF_TEST, EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict
@@ -46,7 +46,11 @@ _OFFLINE_OUTCOMES = {
     Verdict.PASS: ServiceOutcome.TOLERATED,
     Verdict.UNPROVEN: ServiceOutcome.UNPROVEN,
 }
-_ROW_OUTCOMES = {"tolerated": ServiceOutcome.TOLERATED, "warning": ServiceOutcome.UNPROVEN}
+_ROW_OUTCOMES = {
+    "tolerated": ServiceOutcome.TOLERATED,
+    "doubt": ServiceOutcome.UNPROVEN,
+    "warning": ServiceOutcome.UNPROVEN,  # a client that had not reconnected, up to drill format 4
+}
 _START_ERROR_S = 2.0
 """Hosts report the age of a service in whole seconds, and a read takes time."""
 _Finding = tuple[ServiceOutcome, float | None]
@@ -158,7 +162,7 @@ class DrillOutcomes:
             return ""
         machine = self.reach.machines.get(service.host)
         if machine and self._losses_on(machine).get(service.name) is ServiceOutcome.UNPROVEN:
-            return NOT_RECONNECTED
+            return MAY_BE_BROKEN
         if self.summary.verdict is Verdict.UNPROVEN:
             return "the drill was unproven"
         has_recovered = self._measured.get(service, (outcome,))[0] is ServiceOutcome.RECOVERED

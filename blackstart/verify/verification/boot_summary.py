@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 from blackstart.model.outages.service_outages import HostOutages
 from blackstart.model.repairs.display import append_fix
-from blackstart.model.results.host_comparison import NOT_RECONNECTED
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.values.ages import format_age
@@ -54,14 +53,15 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
     )
     stops = _name_briefly("stopped or removed on purpose", deliberate_stops(result, baseline))
     older = "what an earlier reboot lost is still missing" if has_older_loss else ""
+    unproven = [*(loss.problem for loss in result.losses if loss.problem.is_doubt), *result.unread]
     later = "started or restarted later, so not proven: "
     parts = [
         event,
         result.coverage.describe(),
         *result.changes.moves,
         *result.named_changes,
-        _name_briefly("lost", [loss.problem for loss in result.losses]),
-        _name_briefly("unproven", result.unread),
+        _name_briefly("lost", [loss.problem for loss in result.confirmed_losses]),
+        _name_briefly("unproven", unproven),
         stops,
         outages.describe_boot() if outages is not None and not result.losses else "",
         f"warning: {', '.join(warnings)}" if warnings else "",
@@ -74,13 +74,13 @@ def judge_boot(  # noqa: PLR0913 - a keyword each
     age = format_age(min(baseline.snapshot.at, boot.at), boot.at).removesuffix(" ago")
     age = age.replace("just now", "less than a minute")
     method = f" (observed; the earlier state was {age} old)"
-    verdict = Verdict.UNPROVEN if result.unread or not result.changes.compared else Verdict.PASS
+    verdict = Verdict.UNPROVEN if unproven or not result.changes.compared else Verdict.PASS
     return ObservedBoot(
         host=result.host,
         boot_id=boot.id,
         at=boot.at,
         state_at=baseline.snapshot.at,
-        verdict=Verdict.FAIL if result.losses or has_older_loss else verdict,
+        verdict=Verdict.FAIL if result.confirmed_losses or has_older_loss else verdict,
         summary="; ".join(filter(None, parts)) + method,
         brief="; ".join(filter(None, brief)) + method,
         warnings=warnings,
@@ -95,7 +95,7 @@ def _warnings_by_service(problems: Sequence[StateRegression]) -> tuple[str, ...]
     """Join a service's warnings that share a fix, except those that have findings of their own."""
     groups: dict[tuple[str, str], list[str]] = {}
     for problem in problems:
-        if problem.fix and problem.kind != STOPPED and problem.after != NOT_RECONNECTED:
+        if problem.fix and problem.kind != STOPPED:
             service = owner_of(problem) or problem.key
             groups.setdefault((service, problem.fix), []).append(problem.text)
     return tuple(append_fix("; ".join(texts), fix) for (_, fix), texts in groups.items())

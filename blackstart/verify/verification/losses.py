@@ -179,7 +179,7 @@ def loss_findings(
     for item in result.brief_results():
         problem = item.reason
         blocks = is_awaited
-        if item.verdict is Verdict.FAIL:
+        if item.verdict is Verdict.FAIL or item.problem.is_doubt:
             blocks = beside is None or beside.is_planned
             problem = _describe_loss(item.reason, item.problem, baseline, read_at)
         nodes = filter(None, (beside and beside.host, item.problem.node))

@@ -27,7 +27,6 @@ from blackstart.observe.hoststate.changes_builder import rules_for
 from blackstart.observe.hoststate.comparing.compare import without_variation
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess
 from blackstart.observe.hoststate.diagnosing.boot_causes import read_causes
-from blackstart.observe.hoststate.diagnosing.reconnect_findings import reconnect_findings
 from blackstart.observe.hoststate.diagnosing.resolver_losses import DnsRegression, dns_losses
 from blackstart.observe.hoststate.model import LONGEST_BOOT_S, HostState
 from blackstart.observe.hoststate.reading.host_reader import PAUSE_S, HostStateReader
@@ -314,7 +313,6 @@ class HostObserver:
 
         results.add(losses.loss_findings(result, baseline, now, is_awaited=self.is_awaited))
         results.add(stops.stop_findings(result, baseline))
-        results.add(reconnect_findings(result))
         results.accepted += accepted
         results.dns_losses += dns_losses(result)
         results.lost_subjects += lost_subjects(self.inventory, result)

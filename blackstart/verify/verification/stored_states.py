@@ -25,11 +25,12 @@ from blackstart.runtime.directories import VERIFIED, site_path, user_state_direc
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.redaction import without_secrets
 
-FORMAT = 7
+FORMAT = 8
 """Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
 
-Format 6 lacks the ephemeral databases of containers, and 5 also some fields of units and the lost
-volumes. All these fields have defaults. Up to format 4, fixes are only text, and may be withdrawn.
+Format 7 lacks the branches of pools and the contested addresses of containers, 6 also their
+ephemeral databases, and 5 also some fields of units and the lost volumes. All these fields have
+defaults. Up to format 4, fixes are only text, and may be withdrawn.
 """
 PLAN_LASTS = timedelta(days=1)
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
+from typing import Any
 
 from blackstart.drills.engine import Drill, DrillFailed, DrillUnproven
 from blackstart.drills.engine.forecasting import RecoveryForecaster
@@ -71,6 +72,7 @@ class Harness:
         plan_only: bool = False,
         budget_s: float = 600.0,
         attended: bool = False,
+        **options: Any,
     ) -> Drill:
         terms = DrillOptions(
             scenario=name,
@@ -82,6 +84,7 @@ class Harness:
             leases=self.leases,
             plan_only=plan_only,
             attended=attended,
+            **options,
         )
         return Drill(self.site, terms, self.watcher, _forecaster=self.forecaster)
 

@@ -39,6 +39,8 @@ def judge(was, now, *, rebooted=True, later=100, owner=APP, parts=(), **rules):
 
 
 def outcome(result):
+    if result.losses and not result.confirmed_losses:
+        return "doubt"
     if result.losses:
         return "pending" if result.losses[0].is_pending else "loss"
     return "warning" if result.warnings else "quiet"

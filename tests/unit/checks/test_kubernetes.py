@@ -2,7 +2,7 @@
 
 import pytest
 
-from blackstart.errors import Found
+from blackstart.errors import Found, Unproven
 from blackstart.observe.hoststate.kubernetes.views import (
     describe_single_replicas,
     describe_unread_pods,
@@ -50,9 +50,10 @@ def test_node_inside_a_guest_is_checked():
         call(CHECKS["pods_can_start_again"], given(hypervisor))
 
 
-def test_host_that_is_no_node_is_skipped():
-    with pytest.raises(pytest.skip.Exception):
+def test_kubelet_without_a_known_kubeconfig_is_a_gap():
+    with pytest.raises(Unproven, match="kubeconfig") as error:
         call(CHECKS["pods_can_start_again"], given(state(programs={}, workloads={})))
+    assert not error.value.blocks
 
 
 def test_agents_references_come_from_a_server_and_single_replicas_get_a_note():

@@ -78,10 +78,11 @@ def test_missing_state_has_the_cause_of_the_hosts_other_gaps(fact, cause):
         ({"not_entered": ENTERING_DISABLED}, True),
         ({"not_entered": "timed out", "read_failed": True}, True),
         ({"not_entered": ENTERING_DISABLED, "has_login": True}, False),
-        ({"not_entered": "it does not run Linux"}, False),
+        ({"not_entered": "it has no guest agent"}, None),
     ],
 )
 def test_guest_that_was_not_entered_is_named(check, guest, is_gap):
+    is_gap = check == PODS if is_gap is None else is_gap
     own = dns_clients.with_clients()
     parts = {"clients": own.clients.value, "programs": {}}
     host = hypervisor_states.node(hypervisor_states.vm(**guest), parts=parts)

@@ -76,8 +76,8 @@ def test_loader_distinguishes_missing_damaged_newer_and_unreadable_files(read):
 @pytest.mark.parametrize(
     ("file", "read", "write", "formats"),
     [
-        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 7)),
-        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 8)),
+        (MEMORY, read_memory, lambda record: update_memory(MEMORY, lambda _: record), (1, 8)),
+        (BEFORE_UPGRADE, load_state, lambda record: save_state(BEFORE_UPGRADE, record), (2, 9)),
         (WATCH, read_watch, write_state, (2, 6)),
         (
             FINDINGS,

@@ -111,7 +111,7 @@ def test_failure_of_one_service_does_not_fail_another(site: StoredSite) -> None:
     assert outcomes(table_of(site), "service-restart") == expected
 
 
-def test_client_that_has_not_reconnected_is_unproven_although_the_drill_passed(site):
+def test_client_that_has_not_reconnected_is_unproven(site):
     services = site.states["app"]["behaviour"]["value"]["services"]
     services["postgresql.service"] = {"start": 5}
 
@@ -123,10 +123,10 @@ def test_client_that_has_not_reconnected_is_unproven_although_the_drill_passed(s
     site.break_service("service-restart", "postgresql.service", change=change)
     table = table_of(site)
 
-    expected = {"postgresql": "survived", "shop": "unproven", "report": "stayed up"}
+    expected = dict.fromkeys(("postgresql", "shop", "report"), "unproven")
     assert outcomes(table, "service-restart") == expected
     (shop,) = (row for row in table.rows if row.service == "shop.service")
-    assert _drill_problem_row(shop).text == "not reconnected in a drill (Service restart)"
+    assert _drill_problem_row(shop).text == "may be broken in a drill (Service restart)"
 
 
 def test_lost_data_and_ports_fail_their_owners(site: StoredSite) -> None:

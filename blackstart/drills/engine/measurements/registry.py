@@ -6,6 +6,7 @@ from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.bystanders import BystanderTimeoutFilter
 from blackstart.drills.engine.measurements.consoles import ConsoleRecorder
 from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporter
+from blackstart.drills.engine.measurements.earlier_losses import EarlierLossReporter
 from blackstart.drills.engine.measurements.failover import FailoverObserver
 from blackstart.drills.engine.measurements.forecast import ForecastRecorder
 from blackstart.drills.engine.measurements.leases import DhcpLeaseObserver
@@ -47,6 +48,7 @@ def create_measurements(drill: DrillContext) -> list[Measurement]:
         pods,
         resolvers,
         DrillWorkloads(drill),
+        EarlierLossReporter(drill),
         BystanderTimeoutFilter(drill),  # after everything that judges the samples
         StillDownReporter(drill),  # after the offline observer, which may restart services
         ForecastRecorder(drill),  # last, to score the samples without those of the workloads

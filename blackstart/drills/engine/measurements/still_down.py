@@ -15,6 +15,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes import join_first_names
 from blackstart.observe.hoststate.guests.model import GuestState
 from blackstart.pace import paced
+lazy from blackstart.drills.engine.measurements.restarts import StuckClientRestarter
 lazy from blackstart.model.repairs.guests import START_GUEST
 lazy from blackstart.model.results.sudo import for_login_of
 lazy from blackstart.observe.hoststate.diagnosing.down_services import down_items, recovery_fix
@@ -37,12 +38,14 @@ class StillDownReporter(Measurement):
         self._silent = {name for name in probes.subjects() if probes.was_down_since(name, now)}
 
     def on_judged(self) -> None:
-        """Check those subjects again, and journal what is down."""
+        """Restart stuck clients, check the silent subjects again, and journal what is down."""
         drill = self.drill
         if not drill.is_injected or self.site.twin:
             return
         try:
-            if not drill.ending.awaits_recovery:
+            if drill.ending.awaits_recovery and drill.hosts.has_losses:
+                StuckClientRestarter.for_drill(drill).run()
+            elif not drill.ending.awaits_recovery:
                 hosts = [
                     host for host, result in drill.hosts.latest_results().items() if result.losses
                 ]

@@ -16,6 +16,7 @@ class RebootCheckpoint(Record):
         is_local: Whether the node is reached without ssh, even if its address changes.
         timeout_factors: The measured slowness of each host.
         suites: Each testinfra suite, with its result before the fault.
+        logins: The recent ssh logins to the node.
     """
 
     node: str
@@ -25,6 +26,7 @@ class RebootCheckpoint(Record):
     timeout_factors: dict[str, int]
     hosts: dict[str, SavedHost]
     suites: list[tuple[PytestSuite, PytestSuiteResult]]
+    logins: tuple[str, ...] = ()
 
 
 def read_checkpoint(directory: Path) -> RebootCheckpoint:

@@ -8,6 +8,7 @@ from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.own_reboot.boot_clock import read_clock_sources, read_uptime_s
 from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint
+from blackstart.drills.engine.own_reboot.logins import read_recent_logins
 from blackstart.drills.engine.own_reboot.units import RebootUnits, unit_name
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.run import DrillExecutor
@@ -70,6 +71,7 @@ class FirstHalfExecutor(DrillExecutor):
             },
             hosts=drill.hosts.export(),
             suites=[result for runner in runners for result in runner.baselines.items()],
+            logins=tuple(read_recent_logins(self.site.runner, drill.plan.target)),
         )
         self.log.save(CHECKPOINT, state.model_dump_json())
         sync_directory(self.log.directory.parent)

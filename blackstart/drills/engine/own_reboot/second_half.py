@@ -16,6 +16,7 @@ from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.measurements.base import Measurement
 from blackstart.drills.engine.measurements.bystanders import BystanderTimeoutFilter
 from blackstart.drills.engine.measurements.dhcp_servers import DhcpServerReporter
+from blackstart.drills.engine.measurements.earlier_losses import EarlierLossReporter
 from blackstart.drills.engine.measurements.pods import PodOutageTimer
 from blackstart.drills.engine.measurements.reboots import RebootTimer
 from blackstart.drills.engine.measurements.resolvers import DnsOutageTimer
@@ -24,6 +25,7 @@ from blackstart.drills.engine.measurements.still_down import StillDownReporter
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.own_reboot.boot_clock import RebootGap
 from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint
+from blackstart.drills.engine.own_reboot.logins import LoginComparer
 from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.engine.site_lease import SiteLease
 from blackstart.drills.engine.strength import FaultBlockDuration
@@ -163,6 +165,8 @@ def run_second_half(  # noqa: PLR0913
         DhcpServerReporter(drill),
         outages,
         DrillTestSuiteRunner(drill, dict(checkpoint.suites)),
+        LoginComparer(drill, checkpoint.logins),
+        EarlierLossReporter(drill),
         BystanderTimeoutFilter(drill),
         StillDownReporter(drill),
         OwnRebootTimer(drill, outages, gap=gap),  # last, because it stops the probes

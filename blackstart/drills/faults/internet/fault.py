@@ -47,7 +47,7 @@ lazy from blackstart.observe.collect.local_machine import local_nodes
 
 EFFECT_S = paced(20.0)
 MAX_LISTED = 8
-NOT_COVERED = "the loss of a proxy on the LAN, or of the public names that a router resolves"
+NOT_COVERED = "the loss of a proxy or mirror on the LAN"
 UNUSED_ADDRESSES = ("203.0.113.1", "198.51.100.1", "2001:db8:ffff::1")
 """Addresses that are reserved for documentation (RFC 5737, RFC 3849)."""
 _REQUIRE_ACTIVE = f"nft list set {{}} {TABLE} active | grep -q elements || exit"
@@ -117,6 +117,7 @@ class InternetCutOffFault(HostFault):
         step = CutHostInternetStep(
             ipv4=ipv4,
             ipv6=ipv6,
+            hostname=host.hostname,
             bridges=format_interfaces({"docker0", *host.bridges}),
             spared=format_interfaces({"lo", *host.spared}),
         )
@@ -144,7 +145,8 @@ class InternetCutOffFault(HostFault):
             problem = f"blackstart logs in to {node.host} through {self.target}"
             cut = cut.model_copy(update={"login_problem": problem})
         ipv4, ipv6 = format_networks(cut.networks)
-        step = CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, mac=guest.mac)
+        hostname = (inside or node).hostname
+        step = CutGuestInternetStep(ipv4=ipv4, ipv6=ipv6, hostname=hostname, mac=guest.mac)
         return step, cut, [*self._notices(cut, spared, inside)]
 
     def _find_obstacle(self, site: SiteDrivers, node: HostNetwork, cut: InternetCut) -> str:
@@ -236,8 +238,12 @@ def _simulated_counters(host: SimulatedHostProtocol) -> str:
 
 
 CHANGES = (
-    CutHostInternetStep(ipv4="10.7.3.0/24", ipv6="fd73::/64", bridges='"aa"', spared='"bb"'),
-    CutGuestInternetStep(ipv4="10.7.3.0/24", ipv6="fd73::/64", mac="bc:24:11:73:51:73"),
+    CutHostInternetStep(
+        ipv4="10.7.3.0/24", ipv6="fd73::/64", hostname="zz", bridges='"aa"', spared='"bb"'
+    ),
+    CutGuestInternetStep(
+        ipv4="10.7.3.0/24", ipv6="fd73::/64", hostname="zz", mac="bc:24:11:73:51:73"
+    ),
 )
 ANSWERS: Answers = {
     SURVEY: _simulated_survey,
@@ -247,4 +253,5 @@ ANSWERS: Answers = {
     TEST_GUEST_RULES: _simulated_counters,
     FIND_SAVED_TABLE.format(ANY, ANY): lambda _: "",
     **{step.renew_command(): lambda _: "" for step in CHANGES},
+    **{step.count_encrypted_command(): lambda _: "" for step in CHANGES},
 }

@@ -84,6 +84,12 @@ class HostNetwork:
         """The address from which blackstart has logged in."""
         return "".join(self.lines["login"]).partition("%")[0]
 
+    @property
+    def hostname(self) -> str:
+        """The first label of the name that sudo looks up."""
+        label = re.match(r"[\w-]{1,63}", "".join(self.lines["hostname"]), re.ASCII)
+        return label[0] if label else "localhost"
+
     def _on_link(self, tunnels: Sequence[str]) -> tuple[str, ...]:
         """Return the networks that need no router, and those of an overlay network for pods."""
         return tuple(

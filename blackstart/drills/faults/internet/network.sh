@@ -8,6 +8,7 @@ command -v nft >/dev/null || echo 'missing nft'
 ip -j -d link show | label links
 ip -j -4 route show table all | label routes
 ip -j -6 route show table all | label routes
+echo "hostname $(uname -n)"
 echo "login ${SSH_CONNECTION%% *}"
 for interface in $(wg show interfaces 2>/dev/null); do
     wg show "$interface" endpoints | label "wireguard $interface"

@@ -1,13 +1,14 @@
 """The nftables tables that drop the packets between a machine and the internet (nft(8)).
 
-Sending a UDP datagram from a host that drops its own packets fails at once, whereas a real outage
-may make a program wait.
+Lookups of public names must time out, as in a real outage. Dropping a host's own UDP datagram would
+fail at once, so queries leave, and only their replies are dropped. A router keeps the internet, so
+each of its replies is dropped too if it contains a public address.
 
 The rules apply only while the set ``active`` has elements. Those expire unless the drill renews
 them, so that a ruleset that was saved during the cut cannot keep a host offline after a reboot.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses, ip_network
 from typing import Annotated, ClassVar, Literal
 
@@ -22,16 +23,28 @@ TABLE = "blackstart_internet"
 EXPIRY_S = paced_seconds(120)
 CONTAINER_PREFIXES = ("docker", "br-", "podman", "cni", "cali", "lxc", "kube-bridge")
 """The interfaces of container networks, including those that are created during the cut."""
+_OFFSETS = "$(seq 200 8 1960)"
+"""The bit offsets at which a DNS record's type may be. A rule reads only the first 256 bytes."""
+_REVERSE_NAMES = (
+    *(f"@th,{8 * offset},64 0x07{b'in-addr'.hex()}" for offset in range(28, 37)),
+    f"@th,672,32 0x03{b'ip6'.hex()}",
+)
 Networks = Annotated[str, Field(pattern=r"^[0-9a-f:./,]+$")]
 Interfaces = Annotated[str, Field(pattern=r'^"[\w.@+-]{1,15}"(,"[\w.@+-]{1,15}")*$')]
 
 
 class CutInternetStep(FaultStep):
-    """The base of both cuts. ``ipv4`` and ``ipv6`` are the networks that stay reachable."""
+    """The base of both cuts. ``ipv4`` and ``ipv6`` are the networks that stay reachable.
+
+    sudo looks up the ``hostname``, and sshd may look up its client's address. Those lookups never
+    wait, so that the login and the undo do not either.
+    """
 
     family: ClassVar[Literal["inet", "bridge"]]
+    computed_text = r"@th,160,\d+ \w+|@th,\$i,[^;]* drop"
     ipv4: Networks
     ipv6: Networks
+    hostname: Annotated[str, Field(pattern=r"^[\w-]{1,63}$")] = "localhost"
 
     def cuts_network(self) -> bool:
         """Return ``False``, because the site stays reachable."""
@@ -49,22 +62,64 @@ class CutInternetStep(FaultStep):
         elements = f"element {self.family} {TABLE} active {{ ip, ip6 }}"
         return f"nft 'delete {elements}; add {elements}'"
 
-    def _create_table(self, *base_chains: str) -> str:
-        """Return the command that creates the table in one transaction."""
-        active = (
-            f"set active {{ type ether_type; timeout {EXPIRY_S}s; elements = {{ ip, ip6 }}; }};"
+    def count_encrypted_command(self) -> str:
+        """Return the command that counts the replies over TLS, which the rules cannot inspect."""
+        return f"nft list chain {self.family} {TABLE} encrypted"
+
+    def _public_records(self) -> Iterator[str]:
+        """Yield the matches for a record whose type is at the bit offset ``$i`` (RFC 1035, 4.1.3).
+
+        nft cannot look up raw bytes in the sets of addresses. Of IPv6, only 2000::/3 is public.
+        """
+        data = "@th,$((i + 80))"
+        not_ipv4 = (
+            f"{data},32 != {int(network[0]):#x}-{int(network[-1]):#x}"
+            for network in map(IPv4Network, self.ipv4.split(","))
         )
-        sets = (
-            f"set {name} {{ type {name}_addr; flags interval; elements = {{ {networks} }}; }};"
-            for name, networks in (("ipv4", self.ipv4), ("ipv6", self.ipv6))
+        not_ipv6 = (
+            f"{data},64 != {int(network[0]) >> 64:#x}-{int(network[-1]) >> 64:#x}"
+            for network in map(IPv6Network, self.ipv6.split(","))
+            if int(network[0]) >> 125 == 1
         )
-        chains = (
-            f"chain {name} {{ meta protocol != @active accept; ip {field} != @ipv4 counter drop; "
-            f"ip6 {field} != @ipv6 counter drop; }};"
-            for name, field in (("outbound", "daddr"), ("inbound", "saddr"))
+        yield " ".join(("@th,$i,32 0x10001 @th,$((i + 64)),16 4", *not_ipv4))
+        yield " ".join((f"@th,$i,32 0x1c0001 @th,$((i + 64)),16 16 {data},8 0x20-0x3f", *not_ipv6))
+        # The addresses at the end of a long chain of CNAME records are out of reach.
+        yield "udp length > 300 @th,$i,32 0x50001"
+
+    def _create_table(self, *base_chains: str, exemptions: str = "") -> str:
+        """Return the command that creates the table in one transaction.
+
+        ``exemptions`` are the rules that accept the replies of resolvers which are cut off too.
+        """
+        label = (bytes([len(self.hostname)]) + self.hostname.encode())[:16]
+        own_name = f"@th,160,{8 * len(label)} 0x{label.hex()}"
+        no_wait = " ".join(f"{name} return;" for name in (own_name, *_REVERSE_NAMES))
+        inactive = "meta protocol != @active accept;"
+        drops = "ip {0} != @ipv4 counter drop; ip6 {0} != @ipv6 counter drop;"
+        chains = {
+            "queries": f"{no_wait} accept;",
+            "encrypted": "tcp flags & psh == psh counter;",
+            "replies": f"{exemptions} th sport 853 goto encrypted; "
+            f'{own_name} accept comment "{self.hostname}";',
+            "outbound": f"{inactive} udp dport 53 jump queries; {drops.format('daddr')}",
+            "inbound": f"{inactive} {drops.format('saddr')} "
+            "meta l4proto { tcp, udp } th sport { 53, 853 } goto replies;",
+        }
+        body = (
+            f"set active {{ type ether_type; timeout {EXPIRY_S}s; elements = {{ ip, ip6 }}; }};",
+            *(
+                f"set {name} {{ type {name}_addr; flags interval; elements = {{ {networks} }}; }};"
+                for name, networks in (("ipv4", self.ipv4), ("ipv6", self.ipv6))
+            ),
+            *(f"chain {name} {{ {rules} }};" for name, rules in chains.items()),
+            *base_chains,
         )
-        body = " ".join((active, *sets, *chains, *base_chains))
-        return f"printf '%s\\n' 'table {self.family} {TABLE} {{ {body} }}' | nft -f -"
+        table = f"{self.family} {TABLE}"
+        rules = "; ".join(f"add rule $chain {match} drop" for match in self._public_records())
+        return (
+            f"{{ printf '%s\\n' 'table {table} {{ {' '.join(body)} }}'; chain='{table} replies'; "
+            f'for i in {_OFFSETS}; do echo "{rules}"; done; }} | nft -f -'
+        )
 
 
 class CutHostInternetStep(CutInternetStep):
@@ -93,12 +148,13 @@ class CutHostInternetStep(CutInternetStep):
             ("input", "iifname", "inbound"),
         ):
             chains.append(_base_chain(hook, hook, f'{key} != "lo" jump {target};'))
+        names = (f"{{ {self.bridges} }}", *(f'"{prefix}*"' for prefix in CONTAINER_PREFIXES))
         for key, target in (("iifname", "outbound"), ("oifname", "inbound")):
-            names = (f"{{ {self.bridges} }}", *(f'"{prefix}*"' for prefix in CONTAINER_PREFIXES))
             jumps = " ".join(f"{key} {name} goto {target};" for name in names)
             rules = f"{key} {{ {self.spared} }} accept; {jumps}"
             chains.append(_base_chain(f"containers_{target}", "forward", rules))
-        return self._create_table(*chains)
+        exemptions = (f"iifname {name} iifname != {{ {self.spared} }} accept;" for name in names)
+        return self._create_table(*chains, exemptions=" ".join(exemptions))
 
 
 class CutGuestInternetStep(CutInternetStep):

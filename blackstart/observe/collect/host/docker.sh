@@ -35,6 +35,14 @@ unset IFS
 @LISTENERS@
 written=$(grep -ohsE '"(data-root|graph)" *: *"[^"]+"' /etc/docker/daemon.json)
 written=${written%'"'}; written=${written##*'"'}
+# The default applies only if no command line or other file may choose the directory.
+if [ -z "$written" ] && pid=$(cat /run/docker.pid 2>/dev/null) && [ -O / ]; then
+    options='data-root|graph|config-file|userns-remap|(^|[[:space:]"])-g'
+    [ ! -r "/proc/$pid/cmdline" ] || {
+        tr '\0' ' ' <"/proc/$pid/cmdline"; systemctl cat docker.service
+        cat /etc/default/docker /etc/sysconfig/docker /etc/docker/daemon.json
+    } 2>/dev/null | grep -v '^[[:space:]]*#' | grep -qE "$options" || written=/var/lib/docker
+fi
 printf '["ready","%s"]\n' \
     "$(systemctl show --timestamp=us+utc -p ActiveEnterTimestamp --value docker.service)"
 [ -z "$written" ] || printf '["next","%s"]\n' "$(readlink -f "$written" || echo "$written")"

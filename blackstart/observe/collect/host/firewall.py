@@ -8,7 +8,7 @@ import re
 import shlex
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Any
@@ -40,6 +40,7 @@ from blackstart.model.hosts.access import FirewallBootProblem, FirewallRulesFile
 from blackstart.model.hosts.units import LoadedSystemdUnit
 from blackstart.model.hosts.unsaved import UnsavedFirewallRule
 from blackstart.model.values.observed import Observed, propagate_unknown
+from blackstart.model.values.text import join_first
 from blackstart.observe.collect.host import firewall_boot
 from blackstart.observe.collect.host.hooks import (
     HOOKS,
@@ -70,6 +71,11 @@ _FORWARDERS = ("docker-proxy", "conmon")
 _SHARED = (("ip", "filter"), ("ip6", "filter"))
 """The iptables tables to which Docker, libvirt, Tailscale and others add rules at each boot."""
 _SOURCE = re.compile(r'(?: -s |"saddr"\}\}, "right": (?:\{"prefix": \{"addr": )?")([0-9a-f.:]+)')
+_DNAT = re.compile(
+    r"\b(?P<protocol>tcp|udp) (?:--)?dport (?P<port>\d+)\b.*"
+    r"(?:--to-destination|dnat(?: ip)? to) (?P<address>\d+(?:\.\d+){3})(?::(?P<inner>\d+))?"
+)
+_LOOPBACK_ONLY = re.compile(r"(?<!! )-d 127\.|daddr 127\.")
 _SH = ShellScriptFile(__file__)
 _LIST = ShellScriptFile(live_firewall.__file__)("firewall")
 _HIDE_RESOLVERS = _SH("hide_resolvers")
@@ -101,6 +107,16 @@ class _HostNetwork:
                         "input", "tcp", source, own.ip, int(client_port), int(port), via
                     )
         return None
+
+    def published_packets(self) -> Iterator[tuple[str, FirewallPacket]]:
+        """Yield each forwarded port with a client's first packet to it, as it is after DNAT."""
+        rules = (rule for rule in self.lines["current"] if not _LOOPBACK_ONLY.search(rule))
+        for match in filter(None, map(_DNAT.search, rules)):
+            target, port = ip_address(match["address"]), int(match["inner"] or match["port"])
+            for packet in self.network().to_forwarded_port(match["protocol"], target, port):
+                outgoing = (name for name, own in self.addresses() if target in own.network)
+                if (name := next(outgoing, packet.incoming)) != packet.incoming:
+                    yield f"{match['protocol']}/{match['port']}", replace(packet, outgoing=name)
 
     def network(self) -> InterfaceAddresses:
         """Return the addresses, and the servers that will have the same port after a boot."""
@@ -179,6 +195,15 @@ def _compare_with_live_rules(
         description
         for description, packet in _test_connections(host, " ".join(lines["live"]), shared=shared)
         if _is_blocked_after_boot(packet, live, saved, established=packet == login)
+    )
+    ports: dict[str, dict[str, None]] = defaultdict(dict)
+    # The engine's own tables admit these packets, in rules that cannot all be evaluated.
+    for port, packet in host.published_packets() if not shared else ():
+        is_open = ruleset_verdicts(live, packet) != DROP
+        if is_open and _is_blocked_after_boot(packet, live, saved, established=True):
+            ports[f"forwarding from {packet.incoming} to {packet.outgoing}"][port] = None
+    blocked |= dict.fromkeys(
+        f"{path} (published {join_first(names, 3)})" for path, names in ports.items()
     )
     return FirewallRulesFile(file=file, blocked=tuple(blocked), scripts=tuple(lines["script"]))
 

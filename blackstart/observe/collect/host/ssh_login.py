@@ -9,27 +9,33 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
+from itertools import pairwise
 from typing import Any
 
-from blackstart.drivers.sections import ShellScriptFile, UnexpectedOutputError, shell_section
+from blackstart.drivers.sections import (
+    ScriptSection,
+    ShellScriptFile,
+    UnexpectedOutputError,
+    shell_section,
+)
 from blackstart.model.hosts.access import SshLoginAfterReboot, SshLoginObstacle
 from blackstart.model.values.observed import Observed
 from blackstart.observe.collect.host.subject import FactParser, HostFactTopic, Lines
 from blackstart.observe.collect.host.unit_settings import for_each_service
 
 _SH = ShellScriptFile(__file__)
+RECENT_LOGINS = _SH("recent_logins")
 _KEY_PROBLEMS = {
     "missing": "is missing or empty",
     "unreadable": "is not readable by the user",
     "unsafe": "or a directory above it is writable by other users",
 }
 _REFUSING = {
-    "pubkeyauthentication": ("PubkeyAuthentication", "no"),
     "forcecommand": ("ForceCommand", "internal-sftp"),
     "maxsessions": ("MaxSessions", "0"),
     "refuseconnection": ("RefuseConnection", "yes"),
 }
-"""The sshd settings, with their values, that keep a key login from running commands."""
+"""The sshd settings, with their values, that keep a login from running commands."""
 
 
 @dataclass
@@ -116,11 +122,25 @@ def _login_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
     for key, (setting, value) in _REFUSING.items():
         if login.value(key) == value:
             yield f"{setting} is {value}", setting
+    if (root := login.value("chrootdirectory")) not in ("", "none", "/"):
+        yield f"ChrootDirectory confines the login to {root}", "ChrootDirectory"
+    yield from _password_obstacles(login) if "password" in login.flags else _key_obstacles(login)
+
+
+def _password_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
+    root = login.value("permitrootlogin")
+    if login.user == "root" and root in ("prohibit-password", "without-password"):
+        yield f"PermitRootLogin is {root}, and this login has used a password", "PermitRootLogin"
+    if {*map(login.value, ("passwordauthentication", "kbdinteractiveauthentication"))} == {"no"}:
+        yield "PasswordAuthentication is no, and this login has used one", "PasswordAuthentication"
+
+
+def _key_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
+    if login.value("pubkeyauthentication") == "no":
+        yield "PubkeyAuthentication is no", "PubkeyAuthentication"
     methods = login.value("authenticationmethods")
     if methods and not {"any", "publickey"} & {*methods.split()}:
         yield f"AuthenticationMethods requires {methods}", "AuthenticationMethods"
-    if (root := login.value("chrootdirectory")) not in ("", "none", "/"):
-        yield f"ChrootDirectory confines the login to {root}", "ChrootDirectory"
     usable = {"usable"} if login.value("strictmodes") == "yes" else {"usable", "unsafe"}
     if not usable & {*login.keys.values()}:
         problems = [f"{file} {_KEY_PROBLEMS[state]}" for file, state in login.keys.items()]
@@ -131,9 +151,18 @@ def _login_obstacles(login: _SshdLoginContext) -> Iterator[tuple[str, str]]:
 
 
 def read_login(lines: Lines) -> SshLoginAfterReboot:
-    """Parse the output of ``ssh_login.sh``. Raises ``ValueError``."""
+    """Parse the output of ``ssh_login.sh``. Raises ``ValueError``.
+
+    Of several logins, it returns the first that would be refused.
+    """
     if lines in ((), ("invalid",), ("unprivileged",)):
         return SshLoginAfterReboot.model_validate({"state": lines[0] if lines else "absent"})
+    starts = [index for index, line in enumerate(lines) if not index or line.startswith("login ")]
+    logins = [_read_one_login(lines[start:end]) for start, end in pairwise([*starts, len(lines)])]
+    return next((login for login in logins if login.obstacles), logins[0])
+
+
+def _read_one_login(lines: Lines) -> SshLoginAfterReboot:
     kind, *words = lines[0].split()
     if kind != "login" or len(words) != 5:
         raise UnexpectedOutputError.quoting(lines[0])
@@ -141,7 +170,7 @@ def read_login(lines: Lines) -> SshLoginAfterReboot:
     for line in lines[1:]:
         kind, _, rest = line.partition(" ")
         key, _, value = rest.partition(" ")
-        if line in ("locked", "socket"):
+        if line in ("locked", "socket", "password"):
             login.flags.add(line)
         elif kind == "group":
             login.groups.append(rest)
@@ -163,14 +192,10 @@ def _parse_facts(reader: FactParser) -> Mapping[str, Observed[Any]]:
     return {"ssh_login_after_reboot": reader.fact("ssh_login", read_login)}
 
 
-SSH_LOGIN = HostFactTopic(
-    _parse_facts,
-    (
-        shell_section(
-            "ssh_login",
-            15,
-            _SH("server") + for_each_service(_SH("login"), '"$units"'),
-            source="sshd -T for this login",
-        ),
-    ),
-)
+def login_section(logins: str = RECENT_LOGINS) -> ScriptSection:
+    """Return the section for this login, or else for those that the script ``logins`` prints."""
+    script = _SH("server", LOGINS=logins) + for_each_service(_SH("login"), '"$units"')
+    return shell_section("ssh_login", 15, script, source="sshd -T for this login")
+
+
+SSH_LOGIN = HostFactTopic(_parse_facts, (login_section(),))

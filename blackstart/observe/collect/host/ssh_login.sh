@@ -2,23 +2,50 @@
 # shellcheck disable=SC2086 # lists are split into words on purpose
 # shellcheck disable=SC2154 # unit_settings.sh sets the variables
 
+#: recent_logins
+# Prints USER CLIENT ADDRESS PORT METHOD for each user's last login since sshd loaded its settings.
+# If there was none, and they were edited since, it takes the last one before that.
+edited=$(stat -c %Y /etc/ssh/sshd_config /etc/ssh/sshd_config.d/* 2>/dev/null | sort -n | tail -n 1)
+journalctl -b -q -o short-unix -n 20000 _UID=0 -t sshd -t sshd-session 2>/dev/null | awk -v edited="$edited" '
+{ at = $1; sub(/^[^ ]+ [^ ]+ [^ ]+ /, "") }
+/^Server listening on / { if (!is_listing) { port = $6 + 0; loaded = at; split("", last) }; is_listing = 1; next }
+{ is_listing = 0 }
+/^Accepted [a-z\/-]+ for [A-Za-z0-9_][A-Za-z0-9_.@-]* from [0-9a-f.:]+ / && port {
+    last[$4] = latest = $4 " " $6 " " port " " $2
+}
+END {
+    for (user in last) if (count++ < 5) print last[user]
+    if (!count && latest && edited > loaded) print latest
+}
+' | sort | while read -r user client port method; do
+    address=$(ip -o route get "$client" 2>/dev/null | sed -n 's/.* src \([^ ]*\).*/\1/p')
+    [ -z "$address" ] || echo "$user $client $address $port $method"
+done
+
 #: server
-# Finds the sshd that serves this login. When blackstart runs on the host itself, its parent login
-# belongs to a person, who may use a password.
-[ -n "${SSH_CONNECTION:-}" ] || exit 0
+# Finds the sshd that serves this login. When blackstart runs on the host itself, it has no login of
+# its own, and takes those of the host's users.
 server='' process=$$
-while [ "$process" -gt 1 ]; do
+while [ -n "${SSH_CONNECTION:-}" ] && [ "$process" -gt 1 ]; do
     [ -r "/proc/$process/status" ] || { echo unprivileged; exit 0; }
     while read -r key value; do
         case $key in Name:) name=$value ;; PPid:) parent=$value; break ;; esac
     done <"/proc/$process/status"
     case $name in
     sshd*) server=$process ;;
-    python*|pytest|blackstart) [ -n "$server" ] || exit 0 ;;
+    python*|pytest|blackstart) [ -n "$server" ] || break ;;
     esac
     process=$parent
 done
-[ -n "$server" ] || exit 0
+if [ -n "$server" ]; then
+    set -- $SSH_CONNECTION; logins="${SUDO_USER:-root} $1 $3 $4 publickey"
+else
+    server=$(systemctl show --value -p MainPID ssh.service sshd.service | grep -m 1 '^[1-9]') || exit 0
+    logins=$(
+        @LOGINS@
+    )
+    [ -n "$logins" ] || exit 0
+fi
 # Only its own unit is needed. An sshd that a socket starts has moved into the login's session.
 units='*.service'
 [ ! -r "/proc/$server/cgroup" ] || while read -r line; do
@@ -63,15 +90,22 @@ examine() {
     [ "$pid" = "$server" ] && [ "${1##*/}" = sshd ] && ! has unresolved || return
     [ "$own_uid" = 0 ] || { echo unprivileged; return; }
     program=$1; shift
-    login=${SUDO_USER:-root}
-    client=${SSH_CONNECTION%% *} port=${SSH_CONNECTION##* } address=${SSH_CONNECTION% *}
-    address=${address##* } client_name=$client
-    effective "$@" || { echo invalid; return; }
+    for row in $logins; do
+        IFS=' ' read -r login client address port method <<END
+$row
+END
+        examine_login "$@" || return
+    done
+}
+examine_login() {
+    client_name=$client
+    effective "$@" || { echo invalid; return 1; }
     case $config in *'usedns yes'*)
         for line in $(getent hosts "$client" | tr -s ' ' | cut -d ' ' -f 2); do client_name=$line; done
         effective "$@" ;;
     esac
     echo "login $login $client $client_name $address $port"
+    [ "$method" = publickey ] || echo password
     IFS=' '
     for line in $(id -G "$login"); do look_up group "$line" && echo "group ${entry%%:*}"; done
     IFS=$nl
@@ -92,6 +126,7 @@ examine() {
         'authorizedkeyscommand '*|'trustedusercakeys '*) echo "keys usable ${line%% *}" ;;
         *) case ${line%% *} in
             listenaddress|permitrootlogin|allowusers|denyusers|allowgroups|denygroups|usepam|strictmodes|\
+            passwordauthentication|kbdinteractiveauthentication|\
             pubkeyauthentication|authenticationmethods|chrootdirectory|maxsessions|refuseconnection)
                 printf 'config %s\n' "$line" ;;
             esac ;;

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from blackstart.observe.hoststate.agent.jobs import read_text
 
 GROUPS = "/etc/group"
-READ, SEARCH = 0o4, 0o1
+READ, WRITE, SEARCH = 0o4, 0o2, 0o1
 _OVERRIDES_PERMISSIONS = 0b110
 """CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH."""
 
@@ -29,7 +29,7 @@ class ProcessCredentials:
     groups: frozenset[int]
 
     def allow(self, access: int, path: str, status: os.stat_result) -> bool:
-        """Return whether a file's mode grants ``READ`` or ``SEARCH``, or an ACL may."""
+        """Return whether a file's mode grants ``READ``, ``WRITE`` or ``SEARCH``, or an ACL may."""
         shift = 6 if status.st_uid == self.user else 3 if status.st_gid in self.groups else 0
         if status.st_mode >> shift & access:
             return True

@@ -10,13 +10,14 @@ import pwd
 import re
 import socket
 import subprocess
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import closing
-from functools import partial
+from functools import cache, partial
+from ipaddress import ip_address, ip_network
 from typing import Any, TypedDict
 
 from blackstart.observe.hoststate.agent.actions import upstream_of
-from blackstart.observe.hoststate.agent.jobs import Job
+from blackstart.observe.hoststate.agent.jobs import Job, Json
 from blackstart.observe.hoststate.agent.processes import HostProcess
 
 DOCKER_SOCKET = "/var/run/docker.sock"
@@ -63,6 +64,7 @@ class ContainerRecord(TypedDict):
     logs: str
     devices: Sequence[str]
     fixed_addresses: Sequence[str]
+    contested_addresses: Sequence[str]
     starts_as_root: bool
     created: str
     anonymous_volumes: Sequence[str]
@@ -94,12 +96,46 @@ def _inspect_docker(keys: Mapping[str, str]) -> dict[str, ContainerRecord]:
             document = json.load(response)
             if response.status == 200 and document["State"]["Running"]:
                 found[key] = _describe(document, "docker")
-        _mark_internal(connection, found.values())
+
+        @cache
+        def networks() -> list[Json]:
+            connection.request("GET", "/networks")
+            response = connection.getresponse()
+            return [*json.load(response)] if response.status == 200 else []
+
+        _mark_internal(networks, found.values())
+        _mark_contested(networks, found.values())
         return found
 
 
+def _mark_contested(
+    networks: Callable[[], list[Json]], containers: Collection[ContainerRecord]
+) -> None:
+    """Mark the fixed addresses among the lowest of a range, which Docker hands out first."""
+    started = [item for item in containers if item["restart"] in ("always", "unless-stopped")]
+    if not any(container["fixed_addresses"] for container in started):
+        return
+    dynamic = [
+        ip_address(address)
+        for container in started
+        for address in {*container["addresses"]} - {*container["fixed_addresses"]}
+    ]
+    first_addresses: set[str] = set()
+    for pool in (pool for network in networks() for pool in network["IPAM"].get("Config") or ()):
+        subnet, reserved = (
+            ip_network(pool["Subnet"], strict=False),
+            pool.get("AuxiliaryAddresses") or {},
+        )
+        hosts = map(str, ip_network(pool.get("IPRange") or subnet, strict=False).hosts())
+        taken = {pool.get("Gateway") or str(subnet[1]), *reserved.values()}
+        free = (address for address in hosts if address not in taken)
+        first_addresses.update(itertools.islice(free, sum(item in subnet for item in dynamic)))
+    for container in started:
+        container["contested_addresses"] = sorted(first_addresses & {*container["fixed_addresses"]})
+
+
 def _mark_internal(
-    connection: http.client.HTTPConnection, containers: Iterable[ContainerRecord]
+    networks: Callable[[], list[Json]], containers: Iterable[ContainerRecord]
 ) -> None:
     """Mark the containers on internal networks, which have a default route before Docker 25."""
     candidates = [
@@ -110,10 +146,7 @@ def _mark_internal(
     ]
     if not candidates:
         return
-    connection.request("GET", "/networks")
-    response = connection.getresponse()
-    networks = json.load(response) if response.status == 200 else ()
-    internal = {network["Name"] for network in networks if network.get("Internal")}
+    internal = {network["Name"] for network in networks() if network.get("Internal")}
     for container in candidates:
         container["is_internal"] = internal.issuperset(container["networks"])
 
@@ -250,6 +283,7 @@ def _describe(document: Mapping[str, Any], engine: str) -> ContainerRecord:
             for it in (network.get("Networks") or {}).values()
             if it.get("IPAMConfig") or re.search(r'"--ip\b|ip=', json.dumps(given))
         ],
+        "contested_addresses": (),
         "starts_as_root": re.match(r"(root|0|)(:|$)", document["Config"].get("User") or "")
         is not None,
     }

@@ -17,6 +17,7 @@ from blackstart.observe.hoststate.agent.ephemeral import add_ephemeral_databases
 from blackstart.observe.hoststate.agent.jobs import Json, describe_error
 from blackstart.observe.hoststate.agent.json_types import AgentRequest
 from blackstart.observe.hoststate.agent.network_mounts import read_network_mounts
+from blackstart.observe.hoststate.agent.pools import read_pool_branches
 from blackstart.observe.hoststate.agent.request_plan import read_answers
 from blackstart.observe.hoststate.agent.services import RunningServices
 from blackstart.observe.hoststate.agent.shares import read_kernel_exports
@@ -54,6 +55,7 @@ def read(request: AgentRequest) -> Json:
     add_ephemeral_databases(services, report)
     add("lost_volumes", read_lost_volumes)
     add("network_mounts", read_network_mounts)
+    add("pool_branches", lambda _: read_pool_branches(services.timeout_s))
     add("stray_files", read_stray_files)
     add("programs", read_programs)
     add("jobs", read_deferred_jobs)
@@ -82,6 +84,7 @@ def _read_containers(services: RunningServices) -> Json:
             "restart": container["restart"],
             "addresses": [*container["addresses"]],
             "fixed_addresses": container["fixed_addresses"],
+            "contested_addresses": container["contested_addresses"],
             "id": container["id"][:12],
         }
         for key, container in services.containers.items()

@@ -62,6 +62,7 @@ def pod_containers(
                 "routes": [],
                 "devices": [],
                 "fixed_addresses": [],
+                "contested_addresses": (),
                 "starts_as_root": True,
                 "created": "",
                 "anonymous_volumes": [],

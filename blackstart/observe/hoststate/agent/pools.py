@@ -8,10 +8,11 @@ import re
 import subprocess
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 
 from blackstart.linux.mounts import MountInfoEntry
-from blackstart.observe.hoststate.agent.jobs import Json, read_text
-from blackstart.observe.hoststate.agent.mounts import mount_at
+from blackstart.observe.hoststate.agent.jobs import Json, read_text, run_jobs
+from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of
 
 POOLED = re.compile(r"zfs|btrfs|bcachefs|fuse\.(mergerfs|shfs|unionfs)")
 SYSFS = "/sys"
@@ -40,6 +41,17 @@ def read_pools(mounts: Sequence[MountInfoEntry]) -> Json:
         if members and all(members):
             pools[mount.device] = members
     return pools
+
+
+def read_pool_branches(timeout_s: float) -> Json:
+    """Return the directories that each mergerfs pool has found when it was mounted."""
+    paths = [mount.path for mount in mounts_of("self") if mount.type == "fuse.mergerfs"]
+
+    def read(path: str) -> Json:
+        return {"branches": _mergerfs_branches(path)}
+
+    results = run_jobs({path: partial(read, path) for path in paths}, timeout_s)
+    return {path: pool["branches"] for path, pool in results.items() if pool.get("branches")}
 
 
 def _kernel_name(path: str) -> str:

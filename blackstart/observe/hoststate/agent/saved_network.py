@@ -15,6 +15,7 @@ from blackstart.linux.resolvers import RESOLV_CONF, upstream_servers
 from blackstart.observe.hoststate.agent.jobs import Json, read_text
 from blackstart.observe.hoststate.agent.saved_settings import (
     NOT_NEEDED,
+    SCRIPTS,
     difference,
     is_edited,
     output_of,
@@ -27,6 +28,13 @@ NETWORK_FILES = {
     "/etc/NetworkManager/system-connections/*": "NetworkManager.service",
 }
 """The files of each network manager. Their keys differ so little that one parser reads them."""
+_OTHER_FILES = (
+    *("/etc/network/if-*.d/*", "/etc/netplan/*", "/etc/NetworkManager/dispatcher.d/*"),
+    *("/etc/systemd/network/*.link", "/etc/systemd/*/*.d/*.conf", "/etc/cron.d/*"),
+)
+DEFAULT_MTU = 1500
+_FIXED_PORT = re.compile(r"51820|[12]?\d{1,4}")
+"""Matches WireGuard's usual port, and those that the kernel does not choose at random."""
 WIREGUARD_FILES = "/etc/wireguard/*.conf"
 ENABLED_UNITS = "/etc/systemd/system/*.wants"
 _IPV4 = re.compile(r"\d+\.\d+\.\d+\.\d+")
@@ -40,6 +48,18 @@ class _Stanza(NamedTuple):
 
 def _values(keys: str, text: str) -> list[str]:
     return re.findall(rf"(?im)^[ \t]*(?:{keys})[ \t=]+([^#\s][^#\n]*?)[ \t]*(?:#.*)?$", text)
+
+
+def _is_set(value: str, *files: str) -> bool:
+    """Return whether these files, or any that configure the network, have a value in use."""
+    patterns = (
+        *NETWORK_FILES,
+        *_OTHER_FILES,
+        *(name for name in SCRIPTS if "wireguard" not in name),
+    )
+    paths = (*files, *(path for pattern in patterns for path in glob.glob(pattern)))
+    mention = re.compile(rf"(?m)^[^#\n]*(?<![\d.]){re.escape(value)}(?!\d)")
+    return any(mention.search(read_text(path, 1 << 16)) for path in paths)
 
 
 def _is_enabled(unit: str) -> bool:
@@ -88,10 +108,16 @@ def _compare_stanza(
     gateways = [
         route["gateway"] for route in routes if route.get("dev") == name and "gateway" in route
     ]
+    is_learned = any(route.get("protocol") not in (None, "boot", "static") for route in routes)
+    if gateways and not (saved or is_learned or _is_set(gateways[0])):
+        saved = ["none"]
     if saved and gateways and {*saved}.isdisjoint(gateways):
         item = f"{name}/default via {gateways[0]}"
         yield difference(path, item, f"the gateway of {name}", (gateways[0], saved[0]))
-    for mtu in _values("mtu|mtubytes", stanza.text)[:1]:
+    mtus = _values("mtu|mtubytes", stanza.text)[:1]
+    if not mtus and link["mtu"] > DEFAULT_MTU and link.get("link_type") == "ether":
+        mtus = [] if _is_set(str(link["mtu"])) else [str(DEFAULT_MTU)]
+    for mtu in mtus:
         if mtu.isdecimal() and int(mtu) not in (0, link["mtu"]):
             doubt = "the rest of its network uses that size"
             yield difference(path, name, f"the MTU of {name}", (link["mtu"], mtu), doubt)
@@ -115,6 +141,9 @@ def compare_wireguard() -> Iterator[Json]:
         if not (running := output_of("wg", "showconf", name)):
             continue
         now, at_boot = (_wireguard_settings(text) for text in (running, saved))
+        port = now.get("port", "")
+        if _FIXED_PORT.fullmatch(port) and not _is_set(port, path):
+            at_boot.setdefault("port", "a random one")
         for key in sorted(now.keys() & at_boot.keys()):
             if key == "port" and now[key] != at_boot[key] != "0":
                 yield difference(
@@ -126,9 +155,9 @@ def compare_wireguard() -> Iterator[Json]:
                 yield difference(path, f"{name}/{key}", f"{setting} of {name}", values)
         addresses = ", ".join(_values("Address", saved))
         for address in re.findall(r"inet (\S+)", output_of("ip", "-4", "address", "show", name)):
-            if addresses and address.removesuffix("/32") not in saved:
-                setting = f"the address of {name}"
-                yield difference(path, f"{name}/{address}", setting, (address, addresses))
+            if not _is_set(address.removesuffix("/32"), path):
+                values = (address, addresses or "none")
+                yield difference(path, f"{name}/{address}", f"the address of {name}", values)
 
 
 def _wireguard_settings(text: str) -> dict[str, str]:

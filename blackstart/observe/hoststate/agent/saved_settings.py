@@ -65,17 +65,22 @@ def compare_sysctls(services: RunningServices) -> Iterator[Json]:
         os.path.basename(path): path for pattern in SYSCTL_FILES for path in glob.glob(pattern)
     }
     saved = {
-        name.replace("/", "."): (path, " ".join(value.split()))
+        _sysctl_file(name): (path, " ".join(value.split()))
         for _, path in sorted(files.items())
         for name, value in _SYSCTL.findall(read_text(path))
     }
     programs = (process.name for group in services.owners.values() for process in group)
     has_router = any(map(_ROUTERS.fullmatch, programs))
-    for name, (path, value) in saved.items():
-        now = " ".join(read_text(f"{PROC_SYS}/{name.replace('.', '/')}").split())
+    for file, (path, value) in saved.items():
+        name, now = file.replace("/", "."), " ".join(read_text(f"{PROC_SYS}/{file}").split())
         is_reset_by_router = has_router and re.match(r"net\.ipv4\..*forward", name)
         if now not in ("", value) and is_edited(path) and not is_reset_by_router:
             yield difference(path, name, name, (now, value), _sysctl_doubt(name, value))
+
+
+def _sysctl_file(name: str) -> str:
+    """Return a setting's path. In a dotted name, a slash stands for a dot (sysctl.d(5))."""
+    return name if re.match(r"\w+/", name) else name.translate(str.maketrans("./", "/."))
 
 
 def _sysctl_doubt(name: str, value: str) -> str:

@@ -17,7 +17,7 @@ from contextlib import suppress
 from functools import partial
 
 from blackstart.linux.systemd import parse_blocks, show_arguments
-from blackstart.observe.hoststate.agent.accounts import GROUPS, credentials_of
+from blackstart.observe.hoststate.agent.accounts import GROUPS, WRITE, credentials_of
 from blackstart.observe.hoststate.agent.behaviour_processes import UNMANAGED
 from blackstart.observe.hoststate.agent.jobs import Json, read_text, run_jobs
 from blackstart.observe.hoststate.agent.mounts import mount_at, mounts_of, resolve
@@ -27,6 +27,7 @@ from blackstart.observe.hoststate.agent.permissions import (
     pending_udev_rule,
     udev_record,
 )
+from blackstart.observe.hoststate.agent.processes import HostProcess
 from blackstart.observe.hoststate.agent.saved_network import compare_interfaces, compare_wireguard
 from blackstart.observe.hoststate.agent.saved_settings import (
     compare_docker,
@@ -55,6 +56,7 @@ def _read(services: RunningServices, behaviour: Json) -> Json:
         *find_changed_permissions(services, behaviour),
         *_find_runtime_directories(services),
         *_find_dropped_groups(services),
+        *_find_unwritable_files(services),
         *_find_missing_sources(services),
         *_find_device_links(services),
         *compare_sysctls(services),
@@ -144,6 +146,53 @@ def _open_device_of_group(services: RunningServices, owner: str, gid: int) -> st
                 if is_reserved and status.st_uid != process.owner_ids[0]:
                     return path
     return ""
+
+
+def _find_unwritable_files(services: RunningServices) -> Iterator[Json]:
+    """Yield a file that each service holds for writing, and that its user could not open again.
+
+    A service that starts as root may open its files, or correct their owner, before it drops that.
+    """
+    units = _start_times(services)
+    for owner, processes in services.owners.items():
+        container = services.container_of(owner)
+        if (container["starts_as_root"] or container["user"]) if container else owner not in units:
+            continue
+        paths = (path for process in processes[:64] for path in _unwritable_files(process))
+        path = next(paths, "") if credentials_of(processes[0].pid) else ""
+        if path and (container or _starts_unprivileged(owner, path)):
+            yield {"kind": "file", "owner": owner, "path": path}
+
+
+def _unwritable_files(process: HostProcess) -> Iterator[str]:
+    account, mounts = credentials_of(process.pid), None
+    for link in glob.glob(f"/proc/{process.pid}/fd/*")[:256] if account else ():
+        with suppress(OSError):
+            # The mode of the link shows how it was opened. systemd opens the first three.
+            is_written = os.lstat(link).st_mode & stat.S_IWUSR and int(os.path.basename(link)) > 2
+            path = os.readlink(link) if is_written else ""
+            if _NOT_ON_DISK.match(path) or not path.startswith("/") or path.startswith("/dev/"):
+                continue
+            mounts = mounts or mounts_of(process.pid)
+            mount = mount_at(path, mounts)
+            if mount is None or mount.is_remote or mount.type.startswith("fuse"):
+                continue  # its server decides, and may hang
+            status = os.stat(link)
+            is_foreign = account and status.st_uid != account.user
+            is_file = stat.S_ISREG(status.st_mode) and status.st_nlink
+            if account and is_foreign and is_file and not account.allow(WRITE, link, status):
+                yield path
+
+
+def _starts_unprivileged(unit: str, path: str) -> bool:
+    """Return whether neither systemd nor a command as root can prepare a unit's file."""
+    names = ("User", "ExecStartPre", "StateDirectory", "LogsDirectory", "CacheDirectory")
+    command = show_arguments(names, [unit])
+    output = subprocess.run(command, capture_output=True, check=True, text=True).stdout
+    settings = dict(line.partition("=")[::2] for line in output.splitlines())
+    managed = (name for key in names[2:] for name in settings.get(key, "").split())
+    is_prepared = settings.get("ExecStartPre") or any(f"/{name}/" in path for name in managed)
+    return settings.get("User", "") not in ("", "root", "0") and not is_prepared
 
 
 def _is_missing(path: str) -> bool:

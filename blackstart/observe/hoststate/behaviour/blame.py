@@ -3,9 +3,11 @@
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from http import HTTPStatus
 from itertools import filterfalse
 
 from blackstart.observe.hoststate.agent.behaviour_processes import generalise
+from blackstart.observe.hoststate.agent.jobs import TIMED_OUT
 from blackstart.observe.hoststate.behaviour.errors import new_errors
 from blackstart.observe.hoststate.behaviour.model import HostServiceBehaviour, LoggedError
 from blackstart.observe.hoststate.behaviour.templates import digest, message_of, template_digest
@@ -133,6 +135,8 @@ def blame(problem: StateRegression, before: HostState, after: HostState) -> Serv
     if question := question_of(problem, before):
         exchange = (after.answers.value or {}).get(question.id)
         status = exchange.answer.final if exchange else 0
+        if exchange and TIMED_OUT in exchange.answer.error and not question.outside:
+            status = HTTPStatus.GATEWAY_TIMEOUT  # the proxy is still waiting for its backend
         return _blame_for_answer(problem, question, status, before, (old, new))
     errors = new_errors(old, new, problem.owner)
     if problem.kind == "errors" and problem.part == "behaviour":

@@ -37,8 +37,8 @@ lazy from blackstart.observe.hoststate.behaviour.templates import digest
 
 PART = "behaviour"
 _PROVE_RECONNECT = Fix.advice(
-    "use it now, and restart it if that fails; in a drill, a workload proves that it reconnects "
-    "(docs/how-to/workloads.md)"
+    "use it now, and restart it if that fails; to settle this in a drill, add a workload that uses "
+    "it (docs/how-to/workloads.md), or a `tolerate:` entry if you know that it reconnects"
 )
 _FINDERS = (
     ("mounts", mount_signs),
@@ -112,7 +112,7 @@ def _was_retried(sign: ServiceBehaviourChange) -> bool:
 def judge_services(
     comparison: HostStateChangesBuilder, pairs: Sequence[ServiceBeforeAfter]
 ) -> None:
-    """Add the losses, warnings and gaps of these services to a comparison."""
+    """Add the losses, doubts, warnings and gaps of these services to a comparison."""
     cut_off = _cut_off(pairs) if comparison.rules.isolated else set()
     for pair in pairs:
         _add_gaps(pair)
@@ -199,7 +199,10 @@ def _report(pair: ServiceBeforeAfter, signs: Sequence[ServiceBehaviourChange]) -
         if sign.needs_request:
             text += "; it may reconnect at its next request, or never"
             fields |= {"after": NOT_RECONNECTED, "fix": _PROVE_RECONNECT}
-        comparison.add_warning(PART, text, **fields)
+        # Healthy services also log new errors, and close files and sockets.
+        is_doubt = sign.needs_request or sign.kind == "writes"
+        add = comparison.add_doubt if is_doubt and not decisive else comparison.add_warning
+        add(PART, text, **fields)
 
 
 def _has_retired_peer(pair: ServiceBeforeAfter) -> bool:

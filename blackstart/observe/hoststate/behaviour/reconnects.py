@@ -1,7 +1,7 @@
 """Find a service that has not reconnected to its database or broker.
 
 From outside, a pool that reconnects at its next query looks like a client that never does. So this
-is only a warning, unless the connection's own history or a logged error shows a loss.
+is only a doubt, unless the connection's own history or a logged error shows a loss.
 """
 
 from dataclasses import replace

@@ -1,7 +1,7 @@
 """Find a service that was seen to write steadily, and has stopped since a fault or a reboot.
 
 The comparison waits up to 60 s for the service to resume, even if ``hold`` is shorter. There is no
-warning if the service has fewer clients than before, if the earlier state is over an hour old, or
+sign if the service has fewer clients than before, if the earlier state is over an hour old, or
 in twins and rehearsals.
 """
 
@@ -39,7 +39,7 @@ def has_steady_writer(baseline: HostState) -> bool:
 def silence_signs(pair: ServiceBeforeAfter) -> Iterator[ServiceBehaviourChange]:
     """Yield a sign until a steady writer is seen to write again.
 
-    The sign asks for more reads at first, and becomes a warning after ``IDLE_S``.
+    The sign asks for more reads at first, and becomes a doubt after ``IDLE_S``.
     """
     rate = _earlier_rate(pair)
     since = _expected_since(pair)

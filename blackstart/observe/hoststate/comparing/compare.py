@@ -1,7 +1,8 @@
 """Compare two states of a host. This is a pure function of its arguments.
 
-A *loss* is something that worked before and does not now. A *warning* is a difference that may be
-intended. Much changes with every boot and is neither, such as random ports and sessions.
+A *loss* is something that worked before and does not now. A *doubt* is an observed sign of a loss
+that cannot be confirmed. A *warning* is a difference that may be intended. Much changes with every
+boot and is none of these, such as random ports and sessions.
 """
 
 from collections.abc import Iterable
@@ -130,7 +131,7 @@ def without_variation(first: HostState, second: HostState) -> HostState:
     is still compared.
     """
     changes = compare(first, second)
-    varying = {problem.key for problem in (*changes.lost, *changes.warnings)}
+    varying = {problem.key for problem in (*changes.lost, *changes.doubts, *changes.warnings)}
     varying |= {
         problem.key for problem in compare(second, first).lost if problem.part in _FLUCTUATING
     }

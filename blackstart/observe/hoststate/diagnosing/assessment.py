@@ -5,10 +5,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
 from functools import cache
-from typing import Literal
 
 from blackstart.model.results.coverage import ComparisonCoverage
-from blackstart.model.results.host_comparison import HostStateDiff, HostStateDifference
+from blackstart.model.results.host_comparison import (
+    DifferenceResult,
+    HostStateDiff,
+    HostStateDifference,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.compare_options import Comparing
 from blackstart.model.site.inventory import Inventory, Tolerance
@@ -79,6 +82,8 @@ class CauseWithRegressions:
     @property
     def status(self) -> RecoveryPendingReason:
         """Return whether waiting may bring it back."""
+        if self.problem.is_doubt:
+            return RecoveryPendingReason.DOUBTFUL
         if self.is_pending:
             return (
                 RecoveryPendingReason.RECOVERING
@@ -157,6 +162,11 @@ class RecoveryAssessment:
     def owners(self) -> list[str]:
         """Return the units and containers whose logs may explain the losses, for ``read_logs``."""
         return [*dict.fromkeys(owner_of(loss.problem) for loss in self.losses)]
+
+    @property
+    def confirmed_losses(self) -> list[CauseWithRegressions]:
+        """Return the losses that are more than a doubt."""
+        return [loss for loss in self.losses if not loss.problem.is_doubt]
 
     @property
     def named_changes(self) -> tuple[str, ...]:
@@ -279,7 +289,8 @@ class RecoveryAssessment:
         """Return the differences as reports show them."""
         rows = []
         for loss in self.losses:
-            rows.append(self._row("lost", loss.problem, loss.explanation))
+            result: DifferenceResult = "doubt" if loss.problem.is_doubt else "lost"
+            rows.append(self._row(result, loss.problem, loss.explanation))
             rows += [
                 self._row("consequence", problem, problem.text) for problem in loss.consequences
             ]
@@ -298,10 +309,7 @@ class RecoveryAssessment:
         )
 
     def _row(
-        self,
-        result: Literal["lost", "consequence", "warning", "tolerated"],
-        problem: StateRegression,
-        details: str,
+        self, result: DifferenceResult, problem: StateRegression, details: str
     ) -> HostStateDifference:
         return HostStateDifference(
             result=result,
@@ -455,7 +463,7 @@ def assess(  # noqa: PLR0913
             ),
             path=path_of(host, group.problem),
             explanation=explain(group.problem, (), before, after),
-            is_pending=group.problem in changes.pending,
+            is_pending=group.problem in changes.pending and not group.problem.is_doubt,
             expired=find_tolerance(host, group.problem, tolerate, today),
             other_paths=tuple(
                 path_of(host, other)

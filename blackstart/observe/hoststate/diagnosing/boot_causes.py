@@ -26,7 +26,6 @@ from blackstart.model.results.fixes import (
     until_next_boot,
 )
 from blackstart.model.results.verdict import Verdict
-from blackstart.observe.hoststate.behaviour.blame import question_of
 from blackstart.observe.hoststate.changes import ANY_CONTAINER
 from blackstart.observe.hoststate.comparing.lost_needs import without_unsafe_start
 from blackstart.observe.hoststate.diagnosing.assessment import (
@@ -34,13 +33,13 @@ from blackstart.observe.hoststate.diagnosing.assessment import (
     RecoveryAssessment,
 )
 from blackstart.observe.hoststate.diagnosing.check_matching import predicts
+from blackstart.observe.hoststate.diagnosing.container_addresses import with_address_changes
 from blackstart.observe.hoststate.diagnosing.guest_starts import with_start_predictions
 from blackstart.observe.hoststate.diagnosing.lockout import LOCKOUT_CHECKS
 from blackstart.observe.hoststate.diagnosing.lost_races import read_lost_races, with_lost_races
 from blackstart.observe.hoststate.diagnosing.persistent_losses import (
     IPV4,
     has_lasting_cause,
-    moved_addresses,
 )
 from blackstart.observe.hoststate.diagnosing.predictions import (
     DATABASE_CHECKS,
@@ -104,7 +103,7 @@ def read_causes(runner: CommandRunner, result: RecoveryAssessment) -> RecoveryAs
 
 def with_diagnoses(result: RecoveryAssessment) -> RecoveryAssessment:
     """Return an assessment whose losses of a boot name their causes and repairs, where known."""
-    losses = result.losses
+    losses = tuple(with_address_changes(loss, result) for loss in result.losses)
     if result.changes.rebooted:
         diagnosed = (_diagnose(loss, result) for loss in losses)
         losses = tuple(
@@ -142,11 +141,11 @@ def _diagnose(loss: CauseWithRegressions, result: RecoveryAssessment) -> CauseWi
         return joined
     if problem.part == "sockets" or not _is_restartable(owner, result):
         return _with_checks(loss, result)
-    rules = (_port_conflict, _late_address, _moved_container)
+    rules = (_port_conflict, _late_address)
     diagnoses = [diagnosis for rule in rules for diagnosis in rule(loss, result)][:1]
-    is_diagnosed = bool(diagnoses)
+    is_diagnosed = loss.is_diagnosed or bool(diagnoses)
     fix = problem.fix
-    is_explained = problem.has_remedy or any(change for _, change in diagnoses)
+    is_explained = loss.is_diagnosed or problem.has_remedy or any(change for _, change in diagnoses)
     checks = _predicting_checks(loss, result)
     diagnoses += (_diagnosis_of(check, is_explained=is_explained) for check in checks)
     changes = [change for _, change in diagnoses if change]
@@ -294,22 +293,6 @@ def _volatile_directory_advice(loss: CauseWithRegressions, result: RecoveryAsses
     setting = "RuntimeDirectory=" if path[1].startswith("/run/") else "LogsDirectory="
     note = f"only if it is missing, and belongs to {unit} alone, create it with {setting}"
     return Fix.advice(note, f"ls -ld {shlex.quote(path[1])}")
-
-
-def _moved_container(
-    loss: CauseWithRegressions, result: RecoveryAssessment
-) -> Iterator[_ServiceFailureDiagnosis]:
-    """Find a container whose former address a proxy's upstream or an error still names."""
-    question = question_of(loss.problem, result.before)
-    texts = (loss.explanation, *(question.upstreams if question else ()))
-    containers = result.after.engines.value or {}
-    for key, former in moved_addresses(texts, result.before, result.after):
-        if owner_of(loss.problem) != f"container {key}" and not is_repair(loss.problem.fix):
-            now = ", ".join(containers[key].addresses) or "none"
-            yield _ServiceFailureDiagnosis(
-                f"{former} was the address of container {key}, which now has {now}",
-                f"give {containers[key].name} a fixed address, or reach it by a published port",
-            )
 
 
 def _late_address(

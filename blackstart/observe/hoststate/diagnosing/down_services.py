@@ -17,13 +17,22 @@ _DOWN_PARTS = (*SERVICE_PARTS, "mounts", "guests", "workloads")
 def down_items(loss: CauseWithRegressions) -> dict[str, StateRegression]:
     """Return the services, mounts and guests of a loss by name. A changed setting has none."""
     problems = (loss.problem, *loss.consequences)
-    return {_name_of(problem): problem for problem in problems if problem.part in _DOWN_PARTS}
+    return {_name_of(problem): problem for problem in problems if _is_down(problem)}
+
+
+def is_of_stuck_client(problem: StateRegression) -> bool:
+    """Return whether a service runs, but has lost a connection or has stopped its work."""
+    return problem.part == "behaviour" and problem.kind in ("connections", "writes")
+
+
+def _is_down(problem: StateRegression) -> bool:
+    return is_of_stuck_client(problem) or (problem.part in _DOWN_PARTS and not problem.is_doubt)
 
 
 def _name_of(problem: StateRegression) -> str:
     if problem.inner:
         return f"{_name_of(problem.inner)} in {problem.subject.partition('/')[0]}"
-    owner = owner_of(problem) if problem.part in SERVICE_PARTS else ""
+    owner = owner_of(problem) if problem.part in (*SERVICE_PARTS, "behaviour") else ""
     return display_name(owner or problem.subject or problem.part)
 
 
@@ -31,7 +40,7 @@ def needs_restart(loss: CauseWithRegressions, after: HostState) -> bool:
     """Return whether a lost service still exists, has all that it needs, and is not starting."""
     problem, owner = loss.problem, owner_of(loss.problem)
     if (
-        problem.part not in SERVICE_PARTS
+        not (problem.part in SERVICE_PARTS or is_of_stuck_client(problem))
         or problem.lost_needs
         or problem.looping
         or loss.is_pending

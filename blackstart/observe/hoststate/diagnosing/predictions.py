@@ -131,8 +131,15 @@ CAUSES = (
     _cause("podman", "a container that is not started",
            "subjects.containers:_add_stopped_podman_container", "podman_starts_its_containers"),
     _cause("engines", "a container that has another address",
-           "subjects.containers:_compare_peers diagnosing.boot_causes:_moved_container "
+           "subjects.containers:_compare_peers diagnosing.container_addresses:_named_address "
            "subjects.firewall:_compare_forwards_to_containers", DYNAMIC_ADDRESS_CHECK),
+    _cause("containers", "a fixed address that another container has taken",
+           "diagnosing.container_addresses:_taken_address", "fixed_container_addresses_stay_free"),
+    _cause("units", "a Docker engine that only its socket starts",
+           "subjects.containers:_add_stopped_engine",
+           limit="a job or a monitor may use the socket after each boot"),
+    _cause("mounts", "a pool that was mounted before its disk", "subjects.mounts:_compare_branches",
+           "mounts_wait_for_their_sources"),
     _cause("workloads", "a Kubernetes node or workload that is not ready",
            "subjects.workloads:compare_node subjects.workloads:compare_workload "
            "subjects.workloads:_add_loss subjects.workloads:_check_restarts",

@@ -4,7 +4,7 @@ No single counter proves a boot: a PXE loop sends frames, and an initramfs has r
 machine has booted if it shows an operating system, and every sign that it showed before.
 
 A reply at any address of the machine's NICs counts as a sign, so this test does not detect that its
-address has changed.
+address has changed. ``inside`` compares its ports, which an emergency mode does not open.
 """
 
 from collections.abc import Collection

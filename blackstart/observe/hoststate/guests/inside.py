@@ -8,6 +8,7 @@ from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.changes import HostStateChanges, StateRegression
 from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.guests import commands
+from blackstart.observe.hoststate.guests.boot import BOOT_S
 from blackstart.observe.hoststate.guests.pair import PART, GuestBeforeAfter
 from blackstart.observe.hoststate.losses.grouping import group_by_cause, owner_of
 from blackstart.observe.hoststate.losses.logs import explain
@@ -144,7 +145,7 @@ def _role_of(address: str, host: HostState) -> ServerRole | None:
 
 
 def _compare_ports(pair: GuestBeforeAfter) -> None:
-    """Compare the ports of a container that cannot be entered, such as one without a shell."""
+    """Compare the ports of a guest that cannot be entered, such as a container without a shell."""
     old, new = pair.old.activity.ports, pair.new.activity.ports
     if old is None or new is None:
         return
@@ -153,4 +154,4 @@ def _compare_ports(pair: GuestBeforeAfter) -> None:
         text = f"no longer listens on port {port}/tcp"
         fix = Fix.advice("", commands.for_guest(pair.new).command("console"))
         problem = pair.problem(text, f"ports/{port}/tcp", fix=fix, before="listens")
-        pair.add_due(problem, START_S)
+        pair.add_due(problem, BOOT_S if pair.new.is_vm else START_S)

@@ -20,7 +20,7 @@ class GuestActivity(Record):
         nic_driver: Whether a driver has enabled a NIC's offloading, which firmware never does.
         resumed: Whether it continued from saved memory, and so did not boot.
         addresses: The IPv4 addresses that a container has, or at which a machine answers ARP.
-        ports: The TCP ports on which a container listens to the network.
+        ports: The TCP ports on which a container listens, or the usual ones that a VM has open.
     """
 
     agent: bool | None = None

@@ -9,6 +9,10 @@ from blackstart.observe.hoststate.changes_builder import HostStateChangesBuilder
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 
+_UNIT_DIRECTORIES = (
+    r"(default|sysconfig|conf\.d|init\.d|pam\.d|(containers/)?systemd(/system|/user)?)"
+)
+"""The directories in /etc whose files are named after the unit that uses them."""
 _INTERFACE_FILES = "network/|netplan/|systemd/network/|NetworkManager/|dhcpcd|dhcp/dhclient"
 _RESOLVER_FILES = f"{_INTERFACE_FILES}|resolv|systemd/resolved|nsswitch"
 _BOOT_SETTINGS = {
@@ -82,7 +86,10 @@ def _edited_files(owner: str, before: HostState) -> list[str]:
     """Return a unit's files in /etc that changed during the boot before the fault."""
     stem = re.escape(file_stem(owner)) if "." in owner and " " not in owner else "(?!)"
     stem = "fstab" if owner.endswith(".mount") else stem
-    return [path for path in before.edited.value or () if re.search(rf"/{stem}\b", path)]
+    directories = (before.directories.value or {}).values()
+    named = {directory.path for directory in directories if directory.owner == owner}
+    pattern = re.compile(rf"/etc/({_UNIT_DIRECTORIES}/)?{stem}\b")
+    return [path for path in before.edited.value or () if pattern.match(path) or path in named]
 
 
 def _edited_boot_settings(

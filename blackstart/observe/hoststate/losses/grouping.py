@@ -47,7 +47,7 @@ def group_by_cause(
     daemons = {problem.key: _program_of(problem, before) for problem in distinct}
     providers: dict[str, list[StateRegression]] = {}
     for problem in distinct:
-        for name in _provides(problem, before):
+        for name in () if problem.is_doubt else _provides(problem, before):
             providers.setdefault(name, []).append(problem)
 
     def provider_of(name: str, chain: Sequence[StateRegression]) -> StateRegression | None:

@@ -154,7 +154,11 @@ class HypervisorReader:
     ) -> HypervisorState | StateReadError:
         """Return the guests that run or ran on a node, or why they cannot be listed."""
         expected = {
-            key: {"manager": guest.manager, "addresses": guest.activity.addresses or ()}
+            key: {
+                "manager": guest.manager,
+                "addresses": guest.activity.addresses or (),
+                "ports": guest.activity.ports,
+            }
             for key, guest in earlier.items()
         }
         inventory = self.scope.inventory
@@ -170,6 +174,7 @@ class HypervisorReader:
             addresses=addresses,
             since=since,
             requests=inventory.compare.requests,
+            exclude_ports=inventory.compare.exclude_ports,
         )
         if isinstance(report, StateReadError):
             return report

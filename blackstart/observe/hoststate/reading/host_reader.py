@@ -244,6 +244,7 @@ class HostStateReader:
             parts |= {"gaps": report["gaps"], "failures": report["failures"]}
             parts["maas_records"] = report.get("maas_records", ())
             parts["lost_volumes"] = report.get("lost_volumes", {})
+            parts["pool_branches"] = report.get("pool_branches", {})
             parts["stray_files"] = report.get("stray_files", {})
             parts["boot_jobs"] = report.get("boot_jobs", {}).get("jobs")
             parts["unsaved_changes"] = parse_unsaved_changes(report)

@@ -37,7 +37,7 @@ def add_failures(
         elif was.errors and now.errors and now.errors.count > was.errors.count:
             text = f"{point} still accepts writes, but ext4 has recorded new errors on it"
             fix = "read the kernel's log, and run fsck while it is unmounted"
-            comparison.add_warning("mounts", text, f"{point}#errors", fix=fix)
+            comparison.add_doubt("mounts", text, f"{point}#errors", fix=fix)
         elif now.lost_lock_at > was.lost_lock_at and not comparison.rebooted:
             _add_lost_locks(comparison, point)
     return failed
@@ -96,7 +96,7 @@ def _add_failure(
 
 
 def _add_lost_locks(comparison: HostStateChangesBuilder, point: str) -> None:
-    """Warn about each service with a lock on a share; the kernel does not name the lost one."""
+    """Doubt each service with a lock on a share; the kernel does not name the lost one."""
     old, new = comparison.before.behaviour.value, comparison.after.behaviour.value
     for owner in users_of([point], comparison.before) if old and new else ():
         was, now = (state.services.get(owner) if state else None for state in (old, new))
@@ -108,6 +108,4 @@ def _add_lost_locks(comparison: HostStateChangesBuilder, point: str) -> None:
                 f"lock of {paths[0]}"
             )
             fix = f"restart {display_name(owner)}"
-            comparison.add_warning(
-                "mounts", text, f"{point}#locks of {owner}", fix=fix, owner=owner
-            )
+            comparison.add_doubt("mounts", text, f"{point}#locks of {owner}", fix=fix, owner=owner)

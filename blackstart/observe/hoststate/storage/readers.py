@@ -72,14 +72,14 @@ def _services_with_errors(
 def _report_emptied_tables(
     comparison: HostStateChangesBuilder, owner: str, point: str, *, has_failed: bool
 ) -> None:
-    """Report a loss if a read has failed; otherwise only warn, because a queue empties, too."""
+    """Report a loss if a read has failed; otherwise a doubt, because a queue empties, too."""
     later = comparison.after.directories.value or {}
     for key, was in (comparison.before.directories.value or {}).items():
         if was.owner != owner or key not in later:
             continue
         for name, had in was.sqlite_filled.items():
             has, subject = later[key].sqlite_filled.get(name, had), f"{owner}{was.path}"
-            reported = {problem.subject for problem in (*comparison.lost, *comparison.warnings)}
+            reported = {problem.subject for problem in (*comparison.lost, *comparison.pending)}
             if has >= had or subject in reported:
                 continue
             path = f"{was.source or was.path}/{name}".rstrip("/")
@@ -90,6 +90,6 @@ def _report_emptied_tables(
             fix = (
                 "if it has lost entries, restore that database, and turn off its automatic clean-up"
             )
-            report = comparison.add_loss if has_failed else comparison.add_warning
+            report = comparison.add_loss if has_failed else comparison.add_doubt
             change = {"before": f"{had} tables with rows", "after": str(has)}
             report("directories", text, subject=subject, fix=fix, owner=owner, **change)

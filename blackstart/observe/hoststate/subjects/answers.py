@@ -1,7 +1,7 @@
 """The answers of identified listeners, and the SMB shares and NFS exports.
 
 A new error message in a web page is a loss if the page is under 1 KiB or has shrunk to less than
-half its size. In a longer page it is only a warning.
+half its size. In a longer page it is a doubt.
 """
 
 import base64
@@ -188,9 +188,8 @@ def _compare_answers(
                 comparison.add_missing("answers", text, fix, key + aspect, **about, **states)
             else:
                 fix = Fix.advice("open it in a client, and check that it works")
-                comparison.add_warning(
-                    "answers", text, f"{key}{aspect or '#reply'}", fix=fix, **about, **states
-                )
+                add = comparison.add_doubt if aspect == "#error" else comparison.add_warning
+                add("answers", text, f"{key}{aspect or '#reply'}", fix=fix, **about, **states)
 
 
 def _compare_leased_names(

@@ -24,7 +24,9 @@ from blackstart.observe.hoststate.subject_base import (
     seconds_since,
     status_command,
 )
+lazy from blackstart.model.repairs.units import restart_units
 lazy from blackstart.observe.hoststate.agent.containers import RANDOM_NAME, key_by_image
+lazy from blackstart.observe.hoststate.service_fixes import enable_fix, system_units
 lazy from blackstart.observe.hoststate.subjects.container_fixes import (
     podman_cause_and_fix,
     restart_policy_fix,
@@ -38,6 +40,7 @@ lazy from blackstart.observe.hoststate.subjects.restarts import (
 
 LONGEST_CHECK_S = 120
 """The longest interval of a health check whose first run is awaited."""
+_ENGINE = "docker.service"
 _KEPT_RUNNING = ("always", "unless-stopped")
 _SH = ShellScriptFile(__file__)
 DOCKER_RUNS = _SH("docker_runs").strip()
@@ -140,6 +143,29 @@ def _compare_containers(
             _check_container_health(comparison, key, was, now)
     started = (key for key, it in new.items() if it.status == "running" and not it.temporary)
     comparison.add_note("new containers", sorted(key for key in started if key not in old))
+    if not new and any(problem.part == "containers" for problem in comparison.lost):
+        _add_stopped_engine(comparison)
+
+
+def _add_stopped_engine(comparison: HostStateChangesBuilder) -> None:
+    """Report a Docker that only its socket would start, which is no loss for any other unit."""
+    was, now = (system_units(state).get(_ENGINE) for state in (comparison.before, comparison.after))
+    is_reported = any(problem.key == f"units/{_ENGINE}" for problem in comparison.lost)
+    if is_reported or not (was and was.is_up) or (now and now.active != "inactive"):
+        return
+    text = f"{_ENGINE} is not running, so no container starts until a docker command starts it"
+    fix, is_disabled = restart_units(_ENGINE), was.file == "disabled"
+    if is_disabled:
+        text, fix = f"{text}: only its socket is enabled", enable_fix(comparison, _ENGINE, was)
+    comparison.add_missing(
+        "units",
+        text,
+        fix,
+        _ENGINE,
+        after="inactive",
+        final=is_disabled,
+        fix_is_preventive=is_disabled,
+    )
 
 
 def _add_missing_container(

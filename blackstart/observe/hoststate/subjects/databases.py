@@ -160,7 +160,7 @@ def _compare_server(
             comparison.add_missing("databases", text, fix, subject, **about)
         elif has is None and not had.keys:
             fix = Fix.advice("if an application needs it, create it again or restore it")
-            comparison.add_warning("databases", text, subject, fix=fix, **about)
+            comparison.add_doubt("databases", text, subject, fix=fix, **about)
 
 
 def _count(servers: Mapping[str, DatabaseServer]) -> int:

@@ -22,6 +22,7 @@ lazy from blackstart.linux.mounts import is_remote, parse_mountinfo
 lazy from blackstart.model.hosts.fstab import DISK
 lazy from blackstart.model.hosts.units import mount_unit
 lazy from blackstart.observe.hoststate.agent.mounts import is_below
+lazy from blackstart.observe.hoststate.changes import join_first_names
 lazy from blackstart.observe.hoststate.storage.lost_mounts import explain_lost_mount
 
 _OTHER_TYPES = re.compile(
@@ -102,6 +103,8 @@ def _compare_mounts(
         elif was.type != "autofs" and _is_another(was, now, comparison):
             text = f"{path} was {_describe(was)}, and is now {_describe(now)}"
             comparison.add_missing("mounts", text, fix, path, after=_describe(now), **about)
+        else:
+            _compare_branches(comparison, path)
     units = comparison.before.units.value.units if comparison.before.units.value else {}
     for path in new.keys() - old.keys():
         if (unit := units.get(mount_unit(path))) and unit.is_up:
@@ -112,6 +115,31 @@ def _compare_mounts(
             comparison.add_unless_maintained(
                 "mounts", text, path, fix=fix, after=_describe(new[path])
             )
+
+
+def _compare_branches(comparison: HostStateChangesBuilder, pool: str) -> None:
+    """Report a pool that lacks one of its directories, whose files are still on their disk."""
+    old, new = (state.pool_branches.get(pool) for state in (comparison.before, comparison.after))
+    missing = [branch for branch in old or () if new and branch not in new]
+    if not missing:
+        return
+    mounts = comparison.before.mounts.value or {}
+    disk = max((path for path in mounts if is_below(missing[0], path)), key=len, default="/")
+    text = f"the pool {pool} lacks {join_first_names(missing, 3)}"
+    advice = "if it should be a member, add it to the pool's sources"
+    if disk != "/" and disk in (comparison.after.mounts.value or ()):
+        text += f", and so the files there, probably because it was mounted before {disk}"
+        advice = f"give it the option x-systemd.requires-mounts-for={disk} in fstab"
+    comparison.add_missing(
+        "mounts",
+        text,
+        Fix.advice(f"{advice}, and mount it again; do not restore the missing files"),
+        pool,
+        before=f"{len(old or ())} members",
+        after=f"{len(new or ())} members",
+        needs=[f"path {branch}" for branch in missing],
+        final=True,
+    )
 
 
 def _follow_boot_environment(

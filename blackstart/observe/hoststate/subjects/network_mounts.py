@@ -61,7 +61,7 @@ def _add_hidden_files(comparison: HostStateChangesBuilder, point: str, text: str
     # The bind mount exists only in the private namespace of that listing.
     fix = Fix.advice("", shlex.join(["unshare", "-m", "sh", "-c", listing]))
     if comparison.rebooted:  # other subjects judge a service that starts before its mount
-        comparison.add_warning("mounts", text, subject, fix=fix)
+        comparison.add_doubt("mounts", text, subject, fix=fix)
         return
     comparison.add_loss("mounts", text, fix, subject, after="hides files", final=True)
 

@@ -16,6 +16,7 @@ _PROBLEMS = {
     "creates that directory at boot",
     "group": "{owner} will lose the group {group}{use}: its user is no longer a member",
     "source": "{owner} will not get {path} at its next start: that path is gone from the host",
+    "file": "{owner} writes to {path}, but its user may no longer open that file for writing",
     "link": "{owner} will not find {path}: that link was made by hand, and a boot deletes it",
 }
 
@@ -75,6 +76,8 @@ def unsaved_change_advice(change: UnsavedChange) -> Fix:
         return runtime_directory_advice(owner, path)
     if change.kind == "group":
         return Fix.advice(f"give {owner} SupplementaryGroups={change.group} in a drop-in")
+    if change.kind == "file":
+        return Fix.advice(f"give {path} and the files beside it back to the user of {owner}")
     if change.kind == "link":
         note = f"create the link with SYMLINK+= in a udev rule, or give {owner} one of these names"
         return Fix.advice(note, f"udevadm info -q symlink {quote(path)}")

@@ -99,7 +99,7 @@ def time_fault(
     before = _steady(last.result.before)
     targets = {key.replace("podman ", "container ") for key in interrupted}
     views = [_view(reading, began_at, targets) for reading in readings]
-    lost = {_service_of(loss.problem) for loss in last.result.losses} - {""}
+    lost = {_service_of(loss.problem) for loss in last.result.confirmed_losses} - {""}
     lost |= {_service_of(problem) for problem in _problems(last)} & before.keys()
     unproven = {_service_of(it) for it in last.result.unread if it.part == "guests"} - lost
     failed = {name for view in views for name in view.failing}
@@ -263,7 +263,7 @@ def _view(reading: TimedHostRead, zero: float, targets: Collection[str] = ()) ->
 
 
 def _problems(reading: TimedHostRead) -> Iterator[StateRegression]:
-    for loss in reading.result.losses:
+    for loss in reading.result.confirmed_losses:
         yield from (loss.problem, *loss.consequences)
 
 

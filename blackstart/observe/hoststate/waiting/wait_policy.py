@@ -150,7 +150,7 @@ def _end_of_wait(
     settled_at = outage[-1].at + policy.settle_s
     if is_relapse and status is not RecoveryPendingReason.UNREAD:
         settled_at = min(settled_at, deadline)
-    if status is RecoveryPendingReason.FINAL:
+    if status in (RecoveryPendingReason.FINAL, RecoveryPendingReason.DOUBTFUL):
         return settled_at
     if status not in (RecoveryPendingReason.STARTING, RecoveryPendingReason.RECOVERING):
         deadline = min(deadline, samples[0].began + policy.warm_up_s)

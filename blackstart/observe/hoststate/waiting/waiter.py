@@ -75,7 +75,8 @@ def sample_of(
         frozenset(
             loss.problem.key
             for loss in result.losses
-            if all(problem.is_unconfirmed for problem in (loss.problem, *loss.consequences))
+            if loss.problem.is_doubt
+            or all(problem.is_unconfirmed for problem in (loss.problem, *loss.consequences))
         ),
     )
 

@@ -194,3 +194,28 @@ def test_iptables(live, saved, blocked):
         *("listen tcp *:445 smbd", "listen udp 0.0.0.0:53 dnsmasq"),
     )
     assert read_firewalls(lines)[0].blocked == blocked
+
+
+PUBLISHED = """table ip docker { chain published { type nat hook prerouting priority -100
+    %s tcp dport 8080 dnat to 198.51.100.2:80
+}
+}
+"""
+OUTBOUND = "ct state established accept; iifname guests accept"
+
+
+@pytest.mark.parametrize(
+    ("condition", "rule", "blocked"),
+    [
+        ("", "", ("forwarding from lan to guests (published tcp/8080)",)),
+        ("", "tcp dport 8080 accept", ("forwarding from lan to guests (published tcp/8080)",)),
+        ("", "iifname lan oifname guests accept", ()),
+        ("", "ct status dnat accept", ()),
+        ("ip daddr 127.0.0.1", "", ()),
+    ],
+)
+@needs("nft")
+def test_packet_to_a_published_port_is_tested_after_its_dnat(tmp_path, condition, rule, blocked):
+    saved = table(OPEN, chain("forward", f"{OUTBOUND}; {rule}"))
+    (found,) = read_firewalls(run_script(tmp_path, table(OPEN) + PUBLISHED % condition, saved))
+    assert found.blocked == blocked

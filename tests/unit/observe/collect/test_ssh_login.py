@@ -1,9 +1,11 @@
 """The present login, judged by what a real sshd makes of a configuration."""
 
+import shlex
 import subprocess
 
 import pytest
 
+from blackstart.drills.engine.own_reboot.logins import read_recent_logins
 from blackstart.drivers.sections import ShellScriptFile, run, shell_section
 from blackstart.observe.collect.host import ssh_login
 from blackstart.observe.collect.host.unit_settings import for_each_service
@@ -12,6 +14,7 @@ from tests.support.hosts.local_runner import LocalRunner, tool
 from tests.support.servers.sshd import SSHD
 
 CONNECTION = {"SSH_CONNECTION": "192.0.2.1 50000 192.0.2.10 22", "SUDO_USER": ""}
+LOGIN = "root 192.0.2.1 192.0.2.10 22 publickey"
 
 
 class WithEmptyRun(LocalRunner):
@@ -23,7 +26,7 @@ class WithEmptyRun(LocalRunner):
         return super().run(host, inside, timeout_s=timeout_s, stdin=stdin)
 
 
-def obstacles(top, config, strict="no", **environment):
+def obstacles(top, config, strict="no", logins=(LOGIN,)):
     """Return the settings that would refuse the login under this sshd_config."""
     need_namespaces("mount")
     if SSHD is None:
@@ -39,9 +42,10 @@ def obstacles(top, config, strict="no", **environment):
     )
     shown = "Id=own.service\\nSubState=running\\nMainPID=7\\n"
     tool(top, "systemctl", f"[ $1 = show ] && printf '{shown}'")
-    text = "server=7\n" + for_each_service(ShellScriptFile(ssh_login.__file__)("login"))
+    text = "server=7 logins='{}'\n".format("\n".join(logins))
+    text += for_each_service(ShellScriptFile(ssh_login.__file__)("login"))
     section = shell_section("login", 30, text.replace("/etc/systemd/", f"{top}/systemd/"))
-    answers = run(WithEmptyRun(top, CONNECTION | environment), "here", [section], timeout_s=60)
+    answers = run(WithEmptyRun(top, CONNECTION), "here", [section], timeout_s=60)
     login = ssh_login.read_login(answers["login"].output())
     assert login.state == "checked"
     return [it.setting.split()[0] for it in login.obstacles]
@@ -76,10 +80,10 @@ def test_configurations(tmp_path, config, expected):
     assert obstacles(tmp_path, config) == expected
 
 
-def test_under_sudo_the_login_is_that_of_the_invoking_user(tmp_path):
+def test_settings_for_root_do_not_apply_to_another_user(tmp_path):
     config = "PermitRootLogin no\nDenyUsers nobody\nAuthorizedKeysCommand /bin/true"
     config += "\nAuthorizedKeysCommandUser nobody"
-    assert obstacles(tmp_path, config, SUDO_USER="nobody") == ["DenyUsers"]
+    assert obstacles(tmp_path, config, logins=[LOGIN.replace("root", "nobody")]) == ["DenyUsers"]
 
 
 def test_strict_modes_reject_a_key_file_that_others_can_replace(tmp_path):
@@ -93,7 +97,47 @@ def test_a_locked_account_is_refused_only_without_pam():
     assert ssh_login.read_login((*lines, "config usepam no")).obstacles
 
 
-def test_a_run_on_the_host_itself_is_not_judged():
-    (section,) = ssh_login.SSH_LOGIN.sections
-    answers = run(LocalRunner(None, CONNECTION), "here", [section], timeout_s=60)
-    assert answers[section.name].output() == ()
+def test_each_login_is_evaluated(tmp_path):
+    logins = [LOGIN.replace("root", "nobody").replace("publickey", "password"), LOGIN]
+    assert obstacles(tmp_path, "AllowUsers nobody", logins=logins) == ["AllowUsers"]
+
+
+@pytest.mark.parametrize(
+    ("config", "expected"),
+    [
+        ("PermitRootLogin yes\nPubkeyAuthentication no", []),
+        ("PermitRootLogin prohibit-password", ["PermitRootLogin"]),
+        (
+            "PermitRootLogin yes\nPasswordAuthentication no\nKbdInteractiveAuthentication no",
+            ["PasswordAuthentication"],
+        ),
+    ],
+)
+def test_login_with_a_password(tmp_path, config, expected):
+    logins = [LOGIN.replace("publickey", "password")]
+    assert obstacles(tmp_path, config, logins=logins) == expected
+
+
+LISTENS = "100.5 home sshd[7]: Server listening on 0.0.0.0 port 22."
+ACCEPTED = "200.5 home sshd[9]: Accepted publickey for {} from 192.0.2.1 port 50000 ssh2: ED25519"
+RELOADS = LISTENS.replace("100.5", "300.5")
+
+
+@pytest.mark.parametrize(
+    ("journal", "edited_at", "users"),
+    [
+        ([LISTENS, *map(ACCEPTED.format, ("root", "ann", "root"))], 50, ["ann", "root"]),
+        ([LISTENS, ACCEPTED.format("root"), RELOADS, ACCEPTED.format("ann")], 400, ["ann"]),
+        ([LISTENS, ACCEPTED.format("root"), RELOADS], 300, []),
+        ([LISTENS, ACCEPTED.format("root"), RELOADS], 400, ["root"]),
+        ([LISTENS, ACCEPTED.format("$(reboot)")], 50, []),
+    ],
+)
+def test_recent_logins_are_those_that_the_loaded_settings_admit(
+    tmp_path, journal, edited_at, users
+):
+    tool(tmp_path, "journalctl", shlex.join(["printf", r"%s\n", *journal]))
+    tool(tmp_path, "stat", f"echo {edited_at}")
+    tool(tmp_path, "ip", "echo 192.0.2.1 dev eth0 src 192.0.2.10 uid 0")
+    logins = read_recent_logins(LocalRunner(tmp_path, {}), "here")
+    assert logins == [LOGIN.replace("root", user) for user in users]

@@ -133,7 +133,7 @@ def test_old_pre_upgrade_state_file_is_migrated_and_data_that_it_lacks_is_not_co
     assert "not compared: answers, data and network" in text(run)
     old, migrated = PreUpgradeState.model_validate(released), load_state(FILE)
     assert old.model_dump(mode="json", exclude_unset=True) == released
-    assert (old.format, migrated.format) == (1, 8)
+    assert (old.format, migrated.format) == (1, 9)
     assert (migrated.state, migrated.taken_at) == (old.state, old.taken_at)
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.model.results.finding import CAME_BACK, RECONNECTS, Severity
+from blackstart.model.results.finding import CAME_BACK, Severity
 from blackstart.model.results.verdict import Verdict
 from tests.support.reports.page_text import texts
 from tests.support.verify.scripted_host import NGINX, PHOTOS, finding
@@ -54,10 +54,10 @@ def test_status_page_does_not_mark_a_service_broken_because_a_path_in_an_error_h
 
 
 def test_status_page_has_no_pass_for_a_service_that_has_not_reconnected(home):
-    warning = {"severity": Severity.WARNING, "services": (PHOTOS,)}
-    home.more = [finding(RECONNECTS, Verdict.FAIL, "photos is no longer connected", **warning)]
+    problem = "photos is no longer connected"
+    home.more = [finding(CAME_BACK, Verdict.UNPROVEN, problem, services=(PHOTOS,))]
     shown = services(home)
-    assert (shown["photos"], shown["nginx"]) == ("not reconnected", "running; checks only")
+    assert (shown["photos"], shown["nginx"]) == ("could not be checked", "running; checks only")
 
 
 def test_status_page_does_not_mark_a_service_broken_because_an_unrelated_error_has_its_name(home):

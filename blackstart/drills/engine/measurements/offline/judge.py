@@ -8,6 +8,7 @@ from itertools import filterfalse
 
 from blackstart.drills.engine.context import DrillComponent
 from blackstart.drills.engine.measurements.offline.names import ADD_RECORD, MAX_NAMES, HostNames
+from blackstart.drills.engine.measurements.offline.names import PART as NAMES
 from blackstart.drills.invariants import came_back
 from blackstart.errors import DriverError
 from blackstart.model.faults.internet_cut import InternetCut
@@ -23,7 +24,7 @@ from blackstart.observe.hoststate.changes import StateRegression, join_first_nam
 from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.comparing.offline import EXPECTED, EXPECTED_REQUEST
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment
-lazy from blackstart.drills.engine.measurements.offline.pages import page_warnings
+lazy from blackstart.drills.engine.measurements.offline.pages import page_doubts
 lazy from blackstart.drills.engine.measurements.offline.targets import local_subjects
 lazy from blackstart.observe.hoststate.comparing.tolerances import find_tolerance, path_of
 lazy from blackstart.observe.hoststate.losses.grouping import owner_of
@@ -43,6 +44,7 @@ class OfflineJudge(DrillComponent):
         declared: The reason for each of the inventory's subjects that did not work.
         stopped: The last error of each restarted service that did not run, by its host and key.
         bypassing: The restarted services that kept the internet, or why that is unknown.
+        has_encrypted_dns: Whether a resolver of the site has replied over TLS.
         is_cut_short: Whether the consent's limit ended the wait for a restart or a boot.
     """
 
@@ -51,6 +53,7 @@ class OfflineJudge(DrillComponent):
     declared: dict[str, str] = field(default_factory=dict)
     stopped: dict[tuple[str, str], str] = field(default_factory=dict)
     bypassing: Sequence[str] | DriverError = ()
+    has_encrypted_dns: bool = False
     is_cut_short: bool = False
     _losses: list[OfflineLoss] = field(default_factory=list)
 
@@ -122,9 +125,14 @@ class OfflineJudge(DrillComponent):
                 reason += f"; tolerated: {join_first_names(loss.label for loss in self._losses)}"
             if expected:
                 reason += f"; expected losses: {join_first_names(expected)}"
+            if gaps := [names.gap for names in self.names.values() if names.gap]:
+                reason += f"; not looked up: {'; '.join(gaps)}"
             yield Judgement(name=INVARIANT, target=target, verdict=Verdict.PASS, reason=reason)
 
     def _judge_bypassing(self, target: str) -> Iterator[Judgement]:
+        if self.has_encrypted_dns:
+            reason = "it uses a resolver of the site over TLS, so public names may have resolved"
+            yield self._unproven(target, target, f"{reason}; cut off that resolver instead")
         if isinstance(self.bypassing, DriverError):
             reason = f"the networks of the restarted services could not be read: {self.bypassing}"
             yield self._unproven(target, target, reason)
@@ -143,6 +151,9 @@ class OfflineJudge(DrillComponent):
             services = _services(host, (problem, *loss.consequences))
             origin = _services(host, (problem,))
             label = display_name(origin[0][1]) if origin else host
+            if problem.is_doubt:
+                yield self._doubt(host, [problem], f"during the cut, {loss.reason}", problem.fix)
+                continue
             if self.is_cut_short and not (problem.looping or problem.after == "failed"):
                 yield self._ended_early(host, label, loss.reason)
                 continue
@@ -162,13 +173,16 @@ class OfflineJudge(DrillComponent):
             self._record(display_name(service[1]), Verdict.PASS, (service,))
 
     def _judge_names(self, names: HostNames) -> Iterator[Judgement]:
-        """Yield one judgement for a host's lost names, and add its warnings to the host's."""
+        """Yield one judgement for a host's lost names, and one for each doubt."""
         host, result = names.host, self.hosts.get(names.host)
         counts = partial(self._counts, host)
         differences = result.warnings if isinstance(result, RecoveryAssessment) else ()
-        doubtful = [name for name in names.doubtful if counts(names.problem(name))]
-        warnings = [*names.warnings(doubtful), *page_warnings(names, differences)]
-        self.drill.hosts.add_warnings(host, [*filter(counts, warnings)])
+        for doubt in names.doubts():
+            if doubtful := [*filter(counts, doubt.problems)]:
+                label = join_first_names((problem.subject for problem in doubtful), MAX_NAMES)
+                yield self._doubt(host, doubtful, f"{label} {doubt.sign}", doubt.advice)
+        for page in filter(counts, page_doubts(names, differences)):
+            yield self._doubt(host, [page], page.text, page.fix)
         if names.error:
             yield self._unproven(host, host, f"its names could not be looked up: {names.error}")
         problems = [*map(names.problem, sorted({*names.lost} - self._judged_names(host)))]
@@ -188,13 +202,16 @@ class OfflineJudge(DrillComponent):
             return self._ended_early(host, label, reason)
         for problem in lost:
             self._record(problem.subject, Verdict.FAIL, _services(host, [problem]))
-        paths = [OFFLINE_PREFIX + path_of(host, problem) for problem in lost]
-        entries = paths if len(paths) <= MAX_NAMES else [f"{paths[0].rpartition('/')[0]}/*"]
-        advice = f"{ADD_RECORD}, or add to `tolerate:` {', '.join(map(repr, entries))}"
         reason = f"a name of the site needs the internet: {reason}"
-        return Judgement(
-            name=INVARIANT, target=host, verdict=Verdict.FAIL, reason=reason, path=paths[0]
-        ).with_fix(Fix.advice(advice))
+        return _tolerable_judgement(host, Verdict.FAIL, lost, reason, ADD_RECORD)
+
+    def _doubt(
+        self, host: str, problems: Sequence[StateRegression], reason: str, advice: str
+    ) -> Judgement:
+        for problem in problems:
+            label = problem.subject if problem.part == NAMES else display_name(problem.owner)
+            self._record(label, Verdict.UNPROVEN, _services(host, [problem]))
+        return _tolerable_judgement(host, Verdict.UNPROVEN, problems, reason, advice)
 
     def _judged_names(self, host: str) -> set[str]:
         """Return the names whose loss the inventory's targets or a host's comparison cover."""
@@ -268,6 +285,17 @@ class OfflineJudge(DrillComponent):
 
     def _record(self, label: str, verdict: Verdict, services: Services) -> None:
         self._losses.append(OfflineLoss(label=label, verdict=verdict, services=services))
+
+
+def _tolerable_judgement(
+    host: str, verdict: Verdict, problems: Sequence[StateRegression], reason: str, advice: str
+) -> Judgement:
+    paths = [OFFLINE_PREFIX + path_of(host, problem) for problem in problems]
+    entries = paths if len(paths) <= MAX_NAMES else [f"{paths[0].rpartition('/')[0]}/*"]
+    advice = Fix.parse(advice).data.note or advice
+    return Judgement(
+        name=INVARIANT, target=host, verdict=verdict, reason=reason, path=paths[0]
+    ).with_fix(Fix.advice(f"{advice}, or add to `tolerate:` {', '.join(map(repr, entries))}"))
 
 
 def _services(host: str, problems: Iterable[StateRegression]) -> Services:

@@ -1,13 +1,14 @@
 """Check the names that clients and proxies use, before and during a cut.
 
 A record of the site has the same TTL in every reply. Any other answer may come from a cache, or
-from a resolver that has kept the internet, and so proves nothing.
+from a resolver that has kept the internet, and so makes the drill unproven.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import ip_address
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from blackstart.drills.engine.measurements.offline.lookups import Lookup, look_up
@@ -16,7 +17,6 @@ from blackstart.errors import DriverError
 from blackstart.linux.dns_zones import is_stock_name
 from blackstart.linux.networks import is_address
 from blackstart.model.faults.internet_cut import InternetCut
-from blackstart.model.results.fixes import Fix
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
 from blackstart.observe.hoststate.clients.model import ClientConnectivity
 from blackstart.observe.hoststate.model import HostState, ServiceProbeExchange
@@ -48,6 +48,14 @@ def _dns_names(names: Iterable[str]) -> set[str]:
         for name in valid
         if "." in name and not (is_stock_name(name) or name.endswith(".local"))
     }
+
+
+class NameDoubt(NamedTuple):
+    """Names that may need the internet, the sign of that, and what would settle it."""
+
+    problems: list[StateRegression]
+    sign: str
+    advice: str
 
 
 @dataclass
@@ -172,7 +180,7 @@ class HostNames:
 
     def problem(self, name: str) -> StateRegression:
         """Return the failed lookup of a name, as ``tolerate:`` entries are matched against it."""
-        error = self.during[name].error
+        error = self.during.get(name, Lookup()).error
         return StateRegression(part=PART, subject=name, owner=self._owners[name], text=error)
 
     @property
@@ -185,24 +193,23 @@ class HostNames:
             if lookup.error or len({*self.before[name].ttls, *lookup.ttls}) > 1
         ]
 
-    def warnings(self, doubtful: Collection[str]) -> Iterator[StateRegression]:
-        """Yield the warnings about names that were not checked, or whose lookup proves nothing."""
-        failed = {name for name in doubtful if self.during[name].error}
-        error = next(iter(self._unchecked.values()), "")
-        if_missing = f"{ADD_RECORD}, if it has none"
-        for names, problem, advice in (
-            (self._unchecked, f"could not be looked up: {error}", if_missing),
-            (failed, "may need the internet: the host uses a public resolver", if_missing),
-            ({*doubtful} - failed, f"resolved during the cut, but {_CACHED}", if_missing),
+    def doubts(self) -> Iterator[NameDoubt]:
+        """Yield the names whose lookups show a sign of a loss, grouped by that sign."""
+        failed = [name for name in self.doubtful if self.during[name].error]
+        cached = [name for name in self.doubtful if name not in failed]
+        for names, sign, advice in (
+            (failed, "may need the internet: the host uses a public resolver", ADD_RECORD),
+            (cached, f"resolved during the cut, but {_CACHED}", ADD_RECORD),
             (
                 self._cached_upstreams,
                 f"still resolved for the restart, but {_CACHED}",
                 _EMPTY_CACHE,
             ),
         ):
-            if names:
-                text = f"{join_first_names(sorted(names), MAX_NAMES)} {problem}"
-                fix = Fix.advice(advice)
-                yield StateRegression(
-                    part=PART, text=text, fix=fix, before="used", after="unproven"
-                )
+            yield NameDoubt([*map(self.problem, sorted(names))], sign, advice)
+
+    @property
+    def gap(self) -> str:
+        """The names that could not be looked up before the cut, with the reason."""
+        names = join_first_names(sorted(self._unchecked), MAX_NAMES)
+        return names and f"{names} on {self.host}: {next(iter(self._unchecked.values()))}"

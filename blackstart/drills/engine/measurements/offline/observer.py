@@ -5,6 +5,7 @@ restart loop.
 """
 
 import math
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
@@ -34,8 +35,8 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.reading.agent_runner import TIMEOUT_S as AGENT_TIMEOUT_S
 from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.services.model import HostServices
-lazy from blackstart.drills.engine.measurements.offline.restarts import BrokenServiceRestarter
 lazy from blackstart.drills.engine.measurements.offline.targets import declared_losses
+lazy from blackstart.drills.engine.measurements.restarts import BrokenServiceRestarter
 lazy from blackstart.drills.faults.internet.bypass import find_bypassing
 lazy from blackstart.drills.faults.registry import changes_of
 lazy from blackstart.observe.hoststate.clients.site import site_resolvers
@@ -144,10 +145,18 @@ class OfflineObserver(Measurement):
                 logs = read_logs(wait.reader.runner, host, result.owners, result.before)
                 result = result.with_logs(logs)
             judge.hosts[host] = result
+        judge.has_encrypted_dns = self._has_encrypted_dns()
         if len(drill.plans) > 1 and isinstance(
             judge.hosts.get(drill.plan.target), RecoveryAssessment
         ):
             judge.bypassing = self._find_bypassing(drill.plan.target)
+
+    def _has_encrypted_dns(self) -> bool:
+        host, command = undo_host(self.drill.plan), self._step.count_encrypted_command()
+        with suppress(DriverError):  # the host's comparison reports that
+            output = self.site.runner.run(host, command, timeout_s=RENEWAL_S).stdout
+            return re.search(r"counter packets [1-9]", output) is not None
+        return False
 
     def _find_bypassing(self, host: str) -> list[str] | DriverError:
         if (before := self._services.get(host)) is None:  # a guest without systemd

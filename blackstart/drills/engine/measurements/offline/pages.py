@@ -1,6 +1,6 @@
 """Find the pages that a browser cannot show without the internet.
 
-The drill cuts off the server and not the browser, so such a page is only a warning.
+The drill cuts off the server and not the browser, so such a page is only a doubt.
 """
 
 from collections.abc import Iterable, Iterator
@@ -11,10 +11,10 @@ from blackstart.observe.hoststate.changes import StateRegression, join_first_nam
 from blackstart.observe.hoststate.changes_builder import display_name
 
 
-def page_warnings(
+def page_doubts(
     names: HostNames, differences: Iterable[StateRegression]
 ) -> Iterator[StateRegression]:
-    """Yield a warning for each page that needs a public server, or that changed during the cut."""
+    """Yield a doubt for each page that needs a public server, or that changed during the cut."""
     for problem in differences:
         if problem.part == "answers" and problem.fix:
             yield problem.model_copy(update={"text": f"during the cut, {problem.text}"})
@@ -34,7 +34,7 @@ def page_warnings(
             owner=question.owner,
             text=f"{display_name(question.owner)}: the page {page} on port {question.port} {need} "
             f"{join_first_names(servers, MAX_NAMES)}, which is on the internet",
-            fix=Fix.advice("if the page must work offline, host what it needs on a local server"),
+            fix=Fix.advice("host what it needs on a local server"),
             before="works",
             after="needs the internet",
         )

@@ -34,6 +34,7 @@ class HypervisorProbeContext:
         self.addresses: Mapping[str, str] = request.get("addresses", {})
         self.virsh = ("virsh", "--connect", request.get("libvirt_uri", "qemu:///system"))
         self.may_send: bool = request.get("requests", False)
+        self.exclude_ports: list[int] = request.get("exclude_ports", [])
         self.uptime_s: int = self.process(1).get("age_s", 0)
         self.booted_at = time.time() - self.uptime_s - 1
 

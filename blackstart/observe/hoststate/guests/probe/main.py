@@ -9,12 +9,14 @@ import zlib
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from blackstart.observe.hoststate.guests.probe.host import HypervisorProbeContext, Report, key_of
 from blackstart.observe.hoststate.guests.probe.incus import incus_guests, incus_screen
 from blackstart.observe.hoststate.guests.probe.libvirt import libvirt_guests, libvirt_screen
+from blackstart.observe.hoststate.guests.probe.network import add_open_ports
 from blackstart.observe.hoststate.guests.probe.proxmox import proxmox_guests, proxmox_screen
 
 WORKERS = 8
@@ -50,6 +52,7 @@ def read(request: Mapping[str, Any], root: Path = Path("/")) -> Report:
                 key = key_of(guest["id"], is_vm=guest["is_vm"])
                 if key not in guests or guests[key]["status"] == "absent":
                     guests[key] = {**guest, "manager": manager}
+        list(pool.map(partial(add_open_ports, host), guests.values()))
     return {
         "guests": guests,
         "errors": errors,

@@ -22,6 +22,8 @@ UEFI_FRAMES = 2
 MOST_ADDRESSES = 3
 ARP_ATTEMPTS = 3
 ARP_WAIT_S = 0.5
+USUAL_PORTS = (22, 53, 80, 443, 445, 2049, 3389, 8006, 8080, 8123)
+_SYN = 0x02
 _ETH_P_ARP = 0x0806
 _SIOCETHTOOL, _ETHTOOL_GTXCSUM = 0x8946, 0x16
 _RANDOM_PORTS = 32768
@@ -53,6 +55,46 @@ def machine_activity(
                 address for address in candidates if _answers_arp(host, address, macs)
             ]
     return activity
+
+
+def add_open_ports(host: HypervisorProbeContext, guest: Report) -> None:
+    """Add the ports of a machine without an agent, as a sign that its services have started."""
+    activity = guest.get("activity", {})
+    if not guest["is_vm"] or activity.get("agent") or not activity.get("addresses"):
+        return
+    earlier = host.expected.get(key_of(guest["id"], is_vm=True), {}).get("ports")
+    ports = {*(earlier or USUAL_PORTS)} - {*host.exclude_ports}
+    with suppress(OSError):
+        activity["ports"] = _open_ports(activity["addresses"][0], ports)
+
+
+def _open_ports(address: str, ports: Collection[int]) -> list[int]:
+    """Send each port a SYN. The kernel resets the reply, so that no server sees a connection."""
+    replies: dict[int, int] = {}
+    raw = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_TCP)
+    with raw, socket.socket() as reserved:
+        reserved.bind(("", 0))  # this keeps the source port from other programs
+        raw.connect((address, 0))
+        ends = socket.inet_aton(raw.getsockname()[0]) + socket.inet_aton(address)
+        source_port = reserved.getsockname()[1]
+        for _ in range(ARP_ATTEMPTS):
+            for port in {*ports} - replies.keys():
+                raw.send(_syn_segment(ends, source_port, port))
+            deadline = time.monotonic() + ARP_WAIT_S
+            with suppress(socket.timeout):
+                while len(replies) < len(ports) and (left_s := deadline - time.monotonic()) > 0:
+                    raw.settimeout(left_s)
+                    packet = raw.recv(128)
+                    port, to_port, flags = struct.unpack_from("!HH9xB", packet, packet[0] % 16 * 4)
+                    if to_port == source_port:
+                        replies[port] = flags
+    return sorted(port for port, flags in replies.items() if flags & _SYN)
+
+
+def _syn_segment(addresses: bytes, source_port: int, port: int) -> bytes:
+    header = struct.pack("!HHIIBBH", source_port, port, 1, 0, 5 << 4, _SYN, 1024)
+    summed = addresses + struct.pack("!HH", socket.IPPROTO_TCP, 20) + header
+    return header + struct.pack("!HH", -int.from_bytes(summed, "big") % 0xFFFF, 0)
 
 
 def offloads_checksums(tap: str) -> bool:

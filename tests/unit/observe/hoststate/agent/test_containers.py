@@ -134,6 +134,7 @@ def test_compose_service_is_described_completely(docker):
         "logs": "",
         "devices": [],
         "fixed_addresses": [],
+        "contested_addresses": (),
         "starts_as_root": False,
     }
 
@@ -258,6 +259,7 @@ def test_podman_container_is_described_completely(podman):
         "logs": "",
         "devices": ["/dev/zero"],
         "fixed_addresses": ["10.88.0.50"],
+        "contested_addresses": (),
         "starts_as_root": False,
     }
     assert podman.identity_changes == []
@@ -364,3 +366,21 @@ def test_controller_accepts_the_report_of_both_engines(docker, podman):
     assert containers["wiki-db"].fixed_addresses == ("172.28.0.10",)
     assert containers["photo_album"].published == {"8000/tcp": (("0.0.0.0", 2283),)}
     assert containers["photo_album"].health == "healthy"
+
+
+@pytest.mark.parametrize(
+    ("address", "ip_range", "is_contested"),
+    [("172.28.0.2", "", True), ("172.28.0.3", "", False), ("172.28.0.2", "172.28.0.128/25", False)],
+)
+def test_fixed_address_is_contested_if_docker_would_hand_it_out(
+    docker, address, ip_range, is_contested
+):
+    for name, own in (("wiki_db_1", address), ("wiki_app_1", "172.28.0.9")):
+        docker.containers[name]["HostConfig"]["RestartPolicy"]["Name"] = "always"
+        docker.containers[name]["NetworkSettings"]["Networks"]["wiki_back"]["IPAddress"] = own
+    (network,) = (network for network in docker.networks if network["Name"] == "wiki_back")
+    network["IPAM"]["Config"][0]["IPRange"] = ip_range
+
+    containers = docker.read("wiki_app_1", "wiki_db_1")
+
+    assert containers["wiki_db_1"]["contested_addresses"] == [address] * is_contested

@@ -11,6 +11,7 @@ from blackstart.observe.hoststate.model import UnsavedChange
 
 UNITS = "/etc/systemd/system/multi-user.target.wants"
 INTERFACES, WG_FILE = "/etc/network/interfaces", "/etc/wireguard/wg0.conf"
+ROUTE_SCRIPT = "/etc/network/if-up.d/route"
 STANZA = "iface eth0 inet static\n address 192.0.2.10/24\n"
 ROUTES = [
     {"dev": "eth1", "gateway": "10.0.0.1"},
@@ -37,6 +38,7 @@ def _configure_network(host):
     """Boot long ago with ifupdown and a WireGuard tunnel."""
     os.utime(host.write(BOOT_MARKER), (1, 1))
     host.write(f"{UNITS}/networking.service")
+    host.write(ROUTE_SCRIPT, "ip route add default via 192.0.2.1\n")
     host.write(f"{UNITS}/wg-quick@wg0.service")
     host.install(
         "ip",
@@ -120,10 +122,10 @@ def test_edited_tunnel_setting_is_named_with_both_values(host, old, new, change)
     ("old", "new"),
     [
         ("51820", "0"),
-        ("Address = 10.8.0.1/24", ""),
+        ("Address = 10.8.0.1/24", "PostUp = ip address add 10.8.0.1/24 dev %i"),
         ("secret-1", "secret-3\nPostUp = wg set %i private-key /etc/wireguard/key"),
     ],
-    ids=["random port", "no address", "set by a script"],
+    ids=["random port", "address from a script", "set by a script"],
 )
 def test_tunnel_setting_that_the_file_does_not_decide_is_ignored(host, old, new):
     host.write(WG_FILE, TUNNEL.replace(old, new))
@@ -143,3 +145,23 @@ def test_tunnel_that_is_down_does_not_hide_another_one(host, down, up):
     for name in ("wg0", "wg1"):
         host.write(f"/etc/wireguard/{name}.conf", TUNNEL.replace("51820", "51821"))
     assert summarize(compare_wireguard()) == [(f"the port of {up}", "51820", "51821")]
+
+
+def test_absent_gateway_is_lost_unless_another_file_sets_it(host):
+    host.write(INTERFACES, f"{STANZA} # gateway 192.0.2.1\n")
+    assert summarize(compare_interfaces()) == []
+    host.write(ROUTE_SCRIPT, "ip route add 10.0.0.0/8 via 192.0.2.17\n")
+    assert summarize(compare_interfaces()) == [("the gateway of eth0", "192.0.2.1", "none")]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "change"),
+    [
+        ("Address = ", "Address = 10.9.0.1/24\n# ", ("the address", "10.8.0.1/24", "10.9.0.1/24")),
+        ("Address", "# Address", ("the address", "10.8.0.1/24", "none")),
+        ("ListenPort", "# ListenPort", ("the port", "51820", "a random one")),
+    ],
+)
+def test_wireguard_setting_in_a_comment_is_not_saved(host, old, new, change):
+    host.write(WG_FILE, TUNNEL.replace(old, new))
+    assert summarize(compare_wireguard()) == [(f"{change[0]} of wg0", *change[1:])]

@@ -182,3 +182,13 @@ def test_daemon_json_is_not_compared_without_the_docker_command(docker, host):
     host.write(DAEMON_JSON, '{"icc": false}')
     (host.directory.parent / "bin/docker").unlink()
     assert parse(compare_docker(docker.services())) == []
+
+
+@pytest.mark.parametrize(
+    "name", ["net.ipv4.conf.eth0/10.proxy_arp", "net/ipv4/conf/eth0.10/proxy_arp"]
+)
+def test_sysctl_of_an_interface_with_a_dot_is_compared(host, name):
+    host.write("/proc/sys/net/ipv4/conf/eth0.10/proxy_arp", "1\n")
+    host.write(SYSCTL_FILE, f"{name} = 0\n")
+    (change,) = parse(compare_sysctls(host.services()))
+    assert (change.setting, change.doubt) == ("net.ipv4.conf.eth0.10.proxy_arp", "")

@@ -135,6 +135,7 @@ def test_network_file_is_compared_with_its_interface(write, monkeypatch, saved, 
     link = {"ifname": "eth0", "mtu": 1500, "addr_info": [{"local": "192.0.2.10", "prefixlen": 24}]}
     outputs = iter(map(json.dumps, ([{"dev": "eth0", "gateway": "192.0.2.1"}], [link])))
     monkeypatch.setattr(saved_network, "NETWORK_FILES", {write("network", saved): "a.service"})
+    monkeypatch.setattr(saved_network, "SCRIPTS", [write("script", "default via 192.0.2.1")])
     monkeypatch.setattr(saved_network, "RESOLV_CONF", write("resolv", "# by NetworkManager"))
     monkeypatch.setattr(saved_network, "upstream_servers", lambda _: ("192.0.2.1",))
     monkeypatch.setattr(saved_network, "output_of", lambda *_: next(outputs))

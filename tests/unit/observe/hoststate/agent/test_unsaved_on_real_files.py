@@ -2,6 +2,7 @@
 
 import os
 import socket
+import subprocess
 import tempfile
 from pathlib import Path
 from types import SimpleNamespace
@@ -70,3 +71,29 @@ def test_device_of_a_container_is_missing_only_if_the_host_lacks_it():
 )
 def test_changes_that_were_not_read_are_unknown(report):
     assert not parse_unsaved_changes(report).known
+
+
+@pytest.mark.parametrize(
+    ("how", "mode", "starts_as_root", "is_reported"),
+    [
+        ("a", 0o644, False, True),
+        ("a", 0o666, False, False),
+        ("r", 0o644, False, False),
+        ("a", 0o644, True, False),
+    ],
+)
+def test_open_file_that_its_user_may_no_longer_write(
+    monkeypatch, how, mode, starts_as_root, is_reported
+):
+    monkeypatch.setattr(unsaved, "credentials_of", lambda _: ProcessCredentials(4000, frozenset()))
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:
+        (path := Path(directory, "wal")).touch()
+        path.chmod(mode)
+        with (
+            path.open(how) as file,
+            subprocess.Popen(["cat"], stdin=subprocess.PIPE, pass_fds=[file.fileno()]) as holder,
+        ):
+            services = host_with_container(starts_as_root=starts_as_root, user="")
+            services.owners["container web"] = [HostProcess(holder.pid, 0, "web", "", "")]
+            changes = [*unsaved._find_unwritable_files(services)]
+    assert [change["path"] for change in changes] == [str(path)] * is_reported

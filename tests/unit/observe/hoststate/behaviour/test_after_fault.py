@@ -82,9 +82,9 @@ def worker(**fields):
     ("was", "now", "expected"),
     [
         pytest.param(worker(), {"sockets": []}, "loss", id="closed the dead socket"),
-        pytest.param(worker(), {"sockets": [7]}, "warning", id="has not noticed"),
+        pytest.param(worker(), {"sockets": [7]}, "doubt", id="has not noticed"),
         pytest.param(worker(), worker(id=8), "quiet", id="reconnected"),
-        pytest.param(worker(count=4), {"sockets": []}, "warning", id="pool"),
+        pytest.param(worker(count=4), {"sockets": []}, "doubt", id="pool"),
         pytest.param(worker(address="192.0.2.30"), {"sockets": []}, "quiet", id="another server"),
     ],
 )

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 
 import pytest
 
-from blackstart.model.results.finding import RECONNECTS, Severity
+from blackstart.model.results.finding import Severity
 from blackstart.model.results.host_comparison import NOT_RECONNECTED
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory, Tolerance
 from blackstart.observe.hoststate.diagnosing.assessment import assess
-from blackstart.observe.hoststate.diagnosing.reconnect_findings import reconnect_findings
 from blackstart.observe.hoststate.model import (
     ServiceProbeExchange,
     ServiceProbeReply,
@@ -37,18 +37,22 @@ def states(port=0, server=POSTGRES, *, server_age=100, app=(), reconnects=False,
     )
 
 
-def http_answer(port):
-    question = ServiceProbeRequest(id="q", protocol="http", endpoint="", owner=SERVER, port=port)
-    return {"q": ServiceProbeExchange(question=question, answer=ServiceProbeReply(status=200))}
+def http_answer(port, owner=SERVER, status=200):
+    question = ServiceProbeRequest(id="q", protocol="http", endpoint="", owner=owner, port=port)
+    return {
+        "q": ServiceProbeExchange(
+            question=question, answer=ServiceProbeReply(status=status, final=status)
+        )
+    }
 
 
 @pytest.mark.parametrize(
     ("case", "expected"),
     [
-        pytest.param({}, "warning", id="Unix socket"),
-        pytest.param({"port": 5432, "server": {}}, "warning", id="usual port"),
-        pytest.param({"port": 15432}, "warning", id="other port"),
-        pytest.param({"server": BROKER}, "warning", id="Unix socket of a broker"),
+        pytest.param({}, "doubt", id="Unix socket"),
+        pytest.param({"port": 5432, "server": {}}, "doubt", id="usual port"),
+        pytest.param({"port": 15432}, "doubt", id="other port"),
+        pytest.param({"server": BROKER}, "doubt", id="Unix socket of a broker"),
         pytest.param({"server_age": 20}, "pending", id="may still reconnect"),
         pytest.param({"reconnects": True}, "quiet", id="reconnected"),
         pytest.param({"server_age": AGE}, "quiet", id="closed while the server ran"),
@@ -62,12 +66,28 @@ def test_idle_connection_matters_if_its_database_or_broker_has_restarted(case, e
     assert outcome(assess("nas", *states(**case))) == expected
 
 
-def test_warning_names_the_service_its_server_and_a_workload_as_the_proof():
-    (warning,) = assess("nas", *states()).warnings
+def test_doubt_is_unproven_and_names_the_service_its_server_and_what_would_settle_it():
+    (result,) = assess("nas", *states()).results()
 
-    assert warning.text.startswith(f"app is no longer connected to db ({SOCKET}); it may reconnect")
-    assert "a workload proves" in warning.fix
-    assert warning.after == NOT_RECONNECTED
+    assert result.verdict is Verdict.UNPROVEN
+    assert result.reason.startswith(f"app is no longer connected to db ({SOCKET}); it may")
+    assert "workload" in result.problem.fix
+    assert "tolerate:" in result.problem.fix
+    assert result.problem.after == NOT_RECONNECTED
+
+
+def test_doubt_does_not_hide_a_failed_request_of_the_same_service():
+    before, after = states()
+    before, after = (
+        state.model_copy(update={"answers": host({}, answers=http_answer(80, APP, status)).answers})
+        for state, status in ((before, 200), (after, 500))
+    )
+
+    verdicts = {
+        result.problem.part: result.verdict for result in assess("nas", before, after).results()
+    }
+
+    assert verdicts["answers"] is Verdict.FAIL
 
 
 def test_client_that_connects_at_its_start_is_named_if_the_server_restarted_after_it():
@@ -78,14 +98,12 @@ def test_client_that_connects_at_its_start_is_named_if_the_server_restarted_afte
     assert outcome(assess("nas", before, after)) == "pending"
 
 
-@pytest.mark.parametrize(
-    ("address", "expected"), [("192.0.2.20", "warning"), ("10.0.0.3", "quiet")]
-)
+@pytest.mark.parametrize(("address", "expected"), [("192.0.2.20", "doubt"), ("10.0.0.3", "quiet")])
 def test_database_on_another_machine_matters_if_the_fault_took_it_away(address, expected):
     assert outcome(after_fault(connected(5432, address, AGE, held_s=30, **LAZY), {})) == expected
 
 
-@pytest.mark.parametrize(("held_s", "expected"), [(AGE, "warning"), (30, "quiet")])
+@pytest.mark.parametrize(("held_s", "expected"), [(AGE, "doubt"), (30, "quiet")])
 def test_without_a_fault_only_a_lasting_connection_to_another_machine_matters(held_s, expected):
     client = connected(5432, age=AGE, held_s=held_s, **LAZY)
 
@@ -106,14 +124,14 @@ def test_wait_for_a_reconnection_is_no_outage():
 
 
 def test_path_in_the_finding_tolerates_the_connection():
-    (finding,) = reconnect_findings(assess("nas", *states()))
-    entry = Tolerance(path=finding.evidence[0].split("'")[1], reason="a pool", until="9999-12-31")
+    (result,) = assess("nas", *states()).results()
+    entry = Tolerance(path=result.path, reason="a pool", until="9999-12-31")
 
-    assert finding.services == (APP,)
-    assert not [*reconnect_findings(assess("nas", *states(), tolerate=[entry]))]
+    assert result.services == (APP,)
+    assert not assess("nas", *states(), tolerate=[entry]).results()
 
 
-def test_verify_after_upgrade_warns_once(tmp_path, monkeypatch):
+def test_verify_after_upgrade_is_unproven(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     nodes = {"nas": {"address": "192.0.2.20", "role": "host"}}
     site = Inventory.model_validate({"site": "home", "domain": "home.test", "nodes": nodes})
@@ -127,5 +145,5 @@ def test_verify_after_upgrade_warns_once(tmp_path, monkeypatch):
     run.after(after)
 
     (finding,) = (finding for finding in run.findings if finding.problem)
-    assert (finding.check, finding.severity) == (RECONNECTS, Severity.WARNING)
+    assert (finding.verdict, finding.severity) == (Verdict.UNPROVEN, Severity.CRITICAL)
     assert not any("no longer connected" in line for _, line in run.lines)

@@ -58,8 +58,8 @@ def compare(counts, before=None, *, rebooted=False, **rules):
         pytest.param({1: 1010, 50: 1010}, "pending", id="short silence"),
         pytest.param({1: 1010, 55: 1010, 62: 1016}, "quiet", id="reconnected late"),
         pytest.param({1: 1010, 4: 1013, 99: 1013}, "quiet", id="resumed, and then finished"),
-        pytest.param({1: 1010, 62: 1010}, "warning", id="silent"),
-        pytest.param({1: 1010, 4: 1011, 62: 1012}, "warning", id="a log line and a keep-alive"),
+        pytest.param({1: 1010, 62: 1010}, "doubt", id="silent"),
+        pytest.param({1: 1010, 4: 1011, 62: 1012}, "doubt", id="a log line and a keep-alive"),
         pytest.param({9 * n: 1010 + n for n in range(1, 9)}, "quiet", id="slower"),
         pytest.param({1: 1010, 62: 300}, "quiet", id="a process has ended"),
     ],
@@ -68,13 +68,13 @@ def test_steady_writer_must_resume_after_a_fault(counts, expected):
     assert outcome(compare(counts)) == expected
 
 
-def test_warning_gives_the_interval_and_the_length_of_the_silence():
-    (warning,) = compare({1: 1010, 62: 1010}).warnings
-    assert "every 1s before the fault, and has now written nothing for 61s" in warning.text
-    assert warning.subject == "app.service/writes/steady"
+def test_doubt_gives_the_interval_and_the_length_of_the_silence():
+    (doubt,) = compare({1: 1010, 62: 1010}).changes.doubts
+    assert "every 1s before the fault, and has now written nothing for 61s" in doubt.text
+    assert doubt.subject == "app.service/writes/steady"
 
 
-@pytest.mark.parametrize(("last_count", "expected"), [(40, "warning"), (100, "quiet")])
+@pytest.mark.parametrize(("last_count", "expected"), [(40, "doubt"), (100, "quiet")])
 def test_writes_of_the_start_do_not_count_after_a_reboot(last_count, expected):
     assert outcome(compare({1: 2, 6: 40, 70: last_count}, rebooted=True)) == expected
 
@@ -101,7 +101,7 @@ def test_only_a_new_watch_replaces_the_rate():
         assert (state.behaviour.value.services[APP].writes.steady is None) is has_watched
 
 
-def test_wait_outlasts_a_short_budget_so_that_silence_is_never_unproven():
+def test_wait_outlasts_a_short_budget_so_that_a_writer_has_its_time_to_resume():
     policy = RecoveryWaitPolicy(deadline=5, hold_s=1, settle_s=1)
     counts, samples, at = {}, [], 1
     while True:
@@ -111,7 +111,7 @@ def test_wait_outlasts_a_short_budget_so_that_silence_is_never_unproven():
         if isinstance(step := next_step(samples, policy), StopPollingDecision):
             break
         at = round(step.at)
-    assert outcome(result) == "warning"
+    assert outcome(result) == "doubt"
 
 
 def test_progress_line_does_not_name_a_writer_and_has_the_true_time_left():

@@ -1,9 +1,5 @@
 """A client that resolves nothing is found, unless it is isolated or no name could resolve."""
 
-import io
-import json
-from types import SimpleNamespace
-
 import pytest
 
 from blackstart.errors import Found, Unproven
@@ -103,12 +99,9 @@ def test_next_drill_repeats_the_lookups_of_a_client_without_dns(web, is_renewed)
 
 
 def test_container_is_internal_only_if_all_its_networks_are():
-    response = io.StringIO(json.dumps([{"Name": "back", "Internal": True}, {"Name": "front"}]))
-    response.status = 200
-    connection = SimpleNamespace(request=lambda *_: None, getresponse=lambda: response)
     containers = [
         {"networks": networks, "published": {}, "is_internal": False}
         for networks in (["back"], ["back", "front"], [])
     ]
-    _mark_internal(connection, containers)
+    _mark_internal(lambda: [{"Name": "back", "Internal": True}, {"Name": "front"}], containers)
     assert [container["is_internal"] for container in containers] == [True, False, False]

@@ -274,7 +274,7 @@ def test_refused_ssh_login_after_reboot_fails_and_names_the_edited_sshd_config()
 
 
 @pytest.mark.parametrize(("padding", "losses"), [(0, 1), (2000, 0)])
-def test_new_error_text_is_a_regression_in_a_short_web_page_and_a_warning_in_a_long_one(
+def test_new_error_text_is_a_regression_in_a_short_web_page_and_a_doubt_in_a_long_one(
     padding, losses
 ):
     before, after = (
@@ -282,4 +282,4 @@ def test_new_error_text_is_a_regression_in_a_short_web_page_and_a_warning_in_a_l
         for it in ("3 orders", "Error: no database")
     )
     changes = compare(before, after)
-    assert (len(changes.lost), len(changes.warnings)) == (losses, 1 - losses)
+    assert (len(changes.lost), len(changes.doubts)) == (losses, 1 - losses)

@@ -195,3 +195,7 @@ modules, a missing module or driver:
 clusters, a cluster that has lost a member or a role:
   clusters_can_lose_the_host: table / 0
   clusters_outlive_the_host: table / 0
+containers, a fixed address that another container has taken:
+  fixed_container_addresses_stay_free: fixed-container-addresses-stay-free / Docker may hand out
+mounts, a pool that was mounted before its disk:
+  mounts_wait_for_their_sources: mounts-wait-for-their-sources / a pattern matches directories

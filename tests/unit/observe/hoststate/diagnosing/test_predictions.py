@@ -26,10 +26,11 @@ DESCRIPTIVE_PARTS = frozenset({"files", "snaps", "edited", "edit_times", "cluste
 EXAMPLES = yaml.safe_load(Path(__file__).with_name("predicted_causes.yaml").read_text())
 REPORTING_CALLS = {
     *("add_loss", "add_missing", "add_restart_loop", "add_warning", "add_unless_maintained"),
+    "add_doubt",
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
 PLUMBING = ("changes_builder:", "diagnosing.boot_causes:_diagnosis_of")
-REPORTS = 149
+REPORTS = 148
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 
 

@@ -223,6 +223,15 @@ def test_regression_is_detected_in_a_container_without_systemd_or_python():
     assert outcome(before, rebooted(container(), inside=broken)).startswith("lost")
 
 
+@pytest.mark.parametrize(("ports", "lost"), [((22, 80), []), ((), ["22", "80"])])
+def test_machine_without_an_agent_must_open_its_ports_again(ports, lost):
+    before, after = (
+        node(vm(activity={"frames": 9, "read_bytes": 1 << 30, "ports": own}, age_s=999))
+        for own in ((22, 80), ports)
+    )
+    assert [problem.subject.split("/")[-2] for problem in compare(before, after).lost] == lost
+
+
 def test_ports_of_a_container_without_a_shell_are_compared_from_the_hypervisor():
     before, after = (container(activity=GuestActivity(ports=ports)) for ports in ((80,), ()))
     assert "no longer listens on port 80/tcp" in outcome(node(before), rebooted(after))

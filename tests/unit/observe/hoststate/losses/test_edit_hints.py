@@ -20,6 +20,8 @@ CONFIG, UNIT_FILE = "/etc/app/app conf", "/etc/systemd/system/app.service"
         (CONFIG, 850.5, "second", False),
         (UNIT_FILE, 850.5, "first", False),
         (UNIT_FILE, 850.5, "second", True),
+        ("/etc/default/app", 950.5, "first", True),
+        ("/etc/nginx/conf.d/app.conf", 950.5, "first", False),
     ],
 )
 def test_edit_is_named_only_if_the_service_had_not_loaded_it(path, edited_at, boot_id, is_named):

@@ -59,7 +59,7 @@ def test_stopped_file_system_is_one_loss_that_names_its_users(before, after, iso
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "warnings"),
+    ("before", "after", "doubts"),
     [
         pytest.param(read(errors(at=900)), read(errors(at=900)), 0, id="errors of an earlier boot"),
         pytest.param(read(ABORTED), read(ABORTED), 0, id="failed before"),
@@ -70,9 +70,9 @@ def test_stopped_file_system_is_one_loss_that_names_its_users(before, after, iso
         pytest.param(read(CLEAN), read(CLEAN, ABORTED.replace("p0", "p10")), 0, id="other device"),
     ],
 )
-def test_earlier_or_survived_errors_raise_no_alarm(before, after, warnings):
+def test_earlier_or_survived_errors_are_no_loss(before, after, doubts):
     result = compare(before, after)
-    assert (len(result.losses), len(result.warnings)) == (0, warnings)
+    assert (len(result.confirmed_losses), len(result.changes.doubts)) == (0, doubts)
 
 
 def test_remount_by_hand_is_not_blamed_on_the_kernel():
@@ -101,7 +101,7 @@ def test_root_file_system_is_repaired_by_a_reboot():
     assert "restart the host" in loss.problem.fix
 
 
-def test_lost_nfs_lock_is_a_warning_about_its_holder():
+def test_lost_nfs_lock_is_a_doubt_about_its_holder():
     def locker(*lines):
         table = ScriptSectionOutput(("90 1 0:50 / /mnt/a rw - nfs4 nas:/a rw,addr=192.0.2.20",))
         mounts = MOUNTS.parse(
@@ -111,9 +111,9 @@ def test_lost_nfs_lock_is_a_warning_about_its_holder():
         return host({"app.service": service(**files)}, mounts=mounts)
 
     lost = "kernel [  700.5] NFS: 192.0.2.20: lost 1 locks"
-    (warning,) = compare(locker(), locker(lost)).warnings
-    assert "app still relies on its lock of /mnt/a/state" in warning.text
-    assert not compare(locker(lost), locker(lost)).warnings
+    (doubt,) = compare(locker(), locker(lost)).changes.doubts
+    assert "app still relies on its lock of /mnt/a/state" in doubt.text
+    assert not compare(locker(lost), locker(lost)).losses
 
 
 def test_section_that_failed_is_listed_as_not_compared():

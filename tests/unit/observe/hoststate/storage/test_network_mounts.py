@@ -52,12 +52,12 @@ def test_mount_that_was_stale_before_is_not_reported():
     assert not assess("home", host(STALE), host(STALE)).losses
 
 
-def test_new_files_beneath_a_mount_are_a_loss_but_only_a_warning_after_a_reboot():
+def test_new_files_beneath_a_mount_are_a_loss_but_only_a_doubt_after_a_reboot():
     (loss,) = assess("home", host(hidden_files=1), host(hidden_files=3)).losses
     assert "hides 2 new files" in loss.reason
     assert not assess("home", host(hidden_files=3), host(hidden_files=3)).losses
     rebooted = assess("home", host(), host(hidden_files=3, boot_id="second"))
-    assert (len(rebooted.losses), len(rebooted.warnings)) == (0, 1)
+    assert (len(rebooted.confirmed_losses), len(rebooted.changes.doubts)) == (0, 1)
 
 
 def test_agent_counts_the_files_beneath_a_real_mount(tmp_path):

@@ -9,6 +9,7 @@ from tests.support.states.subject_cases import (
     counted,
     engines,
     lost,
+    pending,
     table,
     uncompared,
     unread,
@@ -67,7 +68,12 @@ def keys(count, path="/a", **fields):
         server(path="/a"),
         lost("notes had about 7 rows (2 KiB), and is now missing", subject="db/notes", after=""),
     ),
-    case("empty database dropped", sql(0, 0), server(path="/a"), warning("is now missing")),
+    case(
+        "empty database dropped",
+        sql(0, 0),
+        server(path="/a"),
+        pending("is now missing", is_doubt=True),
+    ),
     case(
         "database is newer than the backup",
         sql(),

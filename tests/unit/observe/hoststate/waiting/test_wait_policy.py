@@ -158,7 +158,11 @@ def test_verdict_at_recovery_timeout_is_configurable_only_for_the_starting_statu
     unproven = {
         status for status in RecoveryPendingReason if status.verdict(Verdict.FAIL) != "fail"
     }
-    assert unproven == {RecoveryPendingReason.UNREAD, RecoveryPendingReason.RECOVERING}
+    assert unproven == {
+        RecoveryPendingReason.UNREAD,
+        RecoveryPendingReason.RECOVERING,
+        RecoveryPendingReason.DOUBTFUL,
+    }
     assert RecoveryPendingReason.STARTING.verdict(Verdict.UNPROVEN) is Verdict.UNPROVEN
 
 

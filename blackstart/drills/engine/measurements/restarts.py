@@ -1,4 +1,4 @@
-"""Restart, once, each service that a cut of the internet broke and that is still broken.
+"""Restart, once, each service that a fault broke and that is still broken.
 
 The cause of a loss is restarted first, and then whatever depends on it and has not followed.
 """
@@ -6,24 +6,34 @@ The cause of a loss is restarted first, and then whatever depends on it and has 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Self
 
-from blackstart.drills.engine.context import DrillComponent
+from blackstart.drills.engine.context import DrillComponent, DrillContext
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.faults.reminder import wait_reporter
+from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import DriverError
 from blackstart.linux.systemd import quote_units
 from blackstart.model.faults.service_target import service_label
 from blackstart.model.results.fixes import is_repair
+from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.hoststate.changes import PROCESS_PARTS
 from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
     services_of,
 )
-from blackstart.observe.hoststate.diagnosing.down_services import has_standby, needs_restart
+from blackstart.observe.hoststate.diagnosing.down_services import (
+    has_standby,
+    is_of_stuck_client,
+    needs_restart,
+)
 from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.service_fixes import restart_fix
-from blackstart.observe.services.choice import is_excluded
+from blackstart.observe.services.choice import RESTART, is_excluded
+from blackstart.observe.services.collect import read_services
+from blackstart.observe.services.consent import find_unlisted
 from blackstart.observe.services.effects import stopped_wants, taken_along, why_not_restorable
 from blackstart.observe.services.model import HostService, HostServices
 from blackstart.observe.services.names import MAINTENANCE
@@ -37,11 +47,11 @@ RECOVERY_S = paced(90.0)
 
 @dataclass
 class BrokenServiceRestarter(DrillComponent):
-    """The last part of the undo of an offline drill.
+    """The last part of a drill's undo.
 
     Attributes:
-        services: What each host ran before the cut.
-        broken: The host and name of each service that did not work during the cut.
+        services: What each host runs.
+        broken: The host and name of each service that may be restarted if it is still broken.
         started: The host and key of each service that the undo has started already.
     """
 
@@ -63,7 +73,7 @@ class BrokenServiceRestarter(DrillComponent):
         label = f"{service_label(service.key)} on {host}"
         self.started.add((host, service.key))
         self.log.write("fault.restarting", host=host, service=service.key)
-        self.log.waiting(f"restarting {label}, which the cut has broken")
+        self.log.waiting(f"restarting {label}, which the fault has broken")
         if service.kind == "unit":  # it may have reached its start limit
             command = f"systemctl reset-failed {quote_units(service.name)}; {command}"
         self.drill.clock.mark_progress(RESTART_TIMEOUT_S)
@@ -74,7 +84,7 @@ class BrokenServiceRestarter(DrillComponent):
     def _find_restarts(self) -> dict[tuple[str, HostService], str]:
         """Return the command of each restart that is needed and safe, by its host and service."""
         restarts = {}
-        for result, loss in self._losses_of_cut():
+        for result, loss in self._losses_to_repair():
             service = self._find_service(result, loss)
             if service is None or (result.host, service.key) in self.started:
                 continue
@@ -84,8 +94,8 @@ class BrokenServiceRestarter(DrillComponent):
                 restarts[result.host, service] = fix.data.command_line
         return restarts
 
-    def _losses_of_cut(self) -> Iterator[tuple[RecoveryAssessment, CauseWithRegressions]]:
-        """Yield the losses that began during the cut. Their consequences count as broken too."""
+    def _losses_to_repair(self) -> Iterator[tuple[RecoveryAssessment, CauseWithRegressions]]:
+        """Yield the losses of the ``broken`` services. Their consequences count as broken too."""
         for host, result in self.drill.hosts.latest_results().items():
             for loss in result.losses if host in self.services else ():
                 if (host, owner_of(loss.problem)) in self.broken:
@@ -128,3 +138,35 @@ class BrokenServiceRestarter(DrillComponent):
             if is_protected or why_not_restorable(services, other):
                 return False
         return True
+
+
+class StuckClientRestarter(BrokenServiceRestarter):
+    """Restarts a client only if its host's consent to ``service-restart`` covers it."""
+
+    @classmethod
+    def for_drill(cls, drill: DrillContext) -> Self:
+        """Return the restarter for the clients that a drill has left without their servers."""
+        services, clients = {}, set[tuple[str, str]]()
+        for host, result in drill.hosts.latest_results().items():
+            problems = filter(is_of_stuck_client, (loss.problem for loss in result.losses))
+            owners = {(host, problem.owner) for problem in problems}
+            if owners and _restart_consent(drill.site, host):
+                with suppress(DriverError):  # they are listed as still down
+                    services[host] = read_services(drill.hosts.runner_of(host), host)
+                    clients |= owners
+        return cls(drill, services, clients, set())
+
+    def _may_restart(
+        self, result: RecoveryAssessment, loss: CauseWithRegressions, service: HostService
+    ) -> bool:
+        host, consent = result.host, _restart_consent(self.site, result.host)
+        if consent is None or not super()._may_restart(result, loss, service):
+            return False
+        return find_unlisted(self.services[host], consent.units, RESTART, [service], ()) is None
+
+
+def _restart_consent(site: SiteDrivers, host: str) -> Consent | None:
+    inventory, today = site.inventory, datetime.fromtimestamp(site.clock.wall(), UTC).date()
+    is_machine = host in inventory.nodes or host in inventory.guests
+    consent = inventory.may_break(host).get(RESTART) if is_machine else None
+    return consent if consent and today <= consent.until else None
