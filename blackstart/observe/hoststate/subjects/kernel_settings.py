@@ -75,7 +75,9 @@ def _compare_sysctls(
 ) -> None:
     for path, was in old.items():
         name, now = path.replace("/", "."), new.get(path, was)
-        master = _MASTER_SWITCHES.get(path[:8], path) if path.endswith("/forwarding") else path
+        # The kernel changes these together with forwarding.
+        follows = path.endswith(("/forwarding", "ipv4/conf/all/accept_redirects"))
+        master = _MASTER_SWITCHES.get(path[:8], path) if follows else path
         if now == was or (master != path and old.get(master) != new.get(master)):
             continue
         text, states = f"{name} was {was}, and is now {now}", {"before": was, "after": now}

@@ -84,20 +84,21 @@ def test_engine_that_only_its_socket_starts_is_the_one_cause():
         **units({"docker.service": unit(file="disabled"), **socket}),
         containers={"board": container("board"), "wiki": container("wiki")},
         addresses={"172.17.0.1/16": AddressInterfaceInfo(name="docker0")},
-        sysctls={"net/ipv4/ip_forward": "1"},
+        sysctls={"net/ipv4/ip_forward": "1", "net/ipv4/conf/all/accept_redirects": "0"},
     )
     after = state(
         **boot("second"),
         **units({"docker.service": unit("inactive", file="disabled"), **socket}),
         containers={},
         addresses={},
-        sysctls={"net/ipv4/ip_forward": "0"},
+        sysctls={"net/ipv4/ip_forward": "0", "net/ipv4/conf/all/accept_redirects": "1"},
     )
 
     (loss,) = losses(before, after)
 
     assert (loss.problem.key, loss.problem.final) == ("units/docker.service", True)
     assert "systemctl enable --now docker.service" in loss.problem.fix
+    assert not assess("home", before, after).warnings
 
 
 def pool(branches, files, boot_id="first"):
