@@ -32,8 +32,8 @@ for line in $told; do
         LoadCredential*) path=${path#*:} ;;
         ExecStart) path=${path#[@:+!]}; path=${path#[@:+!]} ;;
         esac
-        case $key$path in
-        *'"'/*) path=${path#\"}; path=${path%%\"*} ;;
+        case $key=$path in
+        "$key"='"'*) path=${path#\"}; path=${path%%\"*} ;;
         Exec*) path=${path%%[[:blank:]]*} ;;
         esac
         case $path in *[*?\$\\\[]*) continue ;; /*) ;; *) continue ;; esac

@@ -137,6 +137,7 @@ def test_a_condition_that_was_taken_back(tmp_path: Path) -> None:
         # What a command is given may be secret.
         ("ExecStart=/gone/python -m app --token x", "", "ExecStart=/gone/python"),
         ('ExecStart="/gone/my app" --token x', "", "ExecStart=/gone/my app"),
+        ('ExecStart=/gone/app --file "/etc/my file"', "", "ExecStart=/gone/app"),
         ("ExecStart=-/gone/app", "", ""),
         ("ExecStart=!!/bin/sh -c x", "", ""),
         ("ExecStart=/gone/app", "ExecStart=\nExecStart=/bin/sh", ""),
