@@ -225,14 +225,14 @@ def test_alias_of_a_public_name_is_lost_although_the_site_has_its_record(tmp_pat
 
 
 @pytest.mark.extended
-def test_page_that_shows_an_error_only_during_the_cut_is_a_warning(tmp_path):
+def test_page_that_shows_an_error_only_during_the_cut_is_unproven(tmp_path):
     before, during = (page(status=200, final=200, size=9000, shows_error=flag) for flag in (0, 1))
     changed = {"answers": state(answers={during.question.id: during}).answers}
 
     drill = OfflineDrill(tmp_path, [before], {"state": changed})
 
     assert drill.verdict == "unproven"
-    assert drill.doubts[0].startswith("box: during the cut, nginx")
+    assert drill.doubts[0].startswith("during the cut, nginx")
 
 
 @pytest.mark.extended(keep=1)

@@ -21,6 +21,8 @@ OWNERS_WORD = re.compile(
     r"power_returns_by_itself|configuration_copy_.*|every_source_agrees|address_outlives_a_dhcp.*"
 )
 """No host shows what follows a power cut, where copies are kept, or a router's reservations."""
+NO_PODS = "none of the usual kubeconfig files was found"
+"""The sites have a kubelet's unit, but not the replies of its API."""
 
 
 def thankful(path: Path) -> set[str]:
@@ -47,7 +49,7 @@ def test_a_healthy_site_may_be_rebooted_and_is_told_only_what_helps(
         assert decision.word == "go", "\n".join([f"reboot:{node}", *wrong])
         told |= {f"{it.check} [{it.target}]" for it in decision.warnings}
     assert told == thankful(path)
-    unseen = {it.check for it in found if it.verdict == "unproven"}
+    unseen = {it.check for it in found if it.verdict == "unproven" and NO_PODS not in it.problem}
     assert {check for check in unseen if not OWNERS_WORD.fullmatch(check)} == set()
 
 

@@ -139,8 +139,7 @@ def test_address_checks_are_unproven_when_dhcp_dns_or_guest_data_is_unreadable(
 
 
 @pytest.mark.extended
-def test_dhcp_address_checks_are_skipped_without_maas(pytester: pytest.Pytester) -> None:
-    """Where it declares no server, there is none whose restart could move anybody."""
+def test_lease_of_an_undeclared_dhcp_server_is_a_gap(pytester: pytest.Pytester) -> None:
     result = check(pytester, "agreeing()", "", maas=None)
-    result.assert_outcomes(passed=2, skipped=11)
-    assert result.ret == 0
+    result.assert_outcomes(passed=2, skipped=10, failed=1)
+    result.stdout.fnmatch_lines(["*no DHCP server that was read assigns the address of box*"])

@@ -176,7 +176,7 @@ def test_site_of_the_release_without_clusters_opens_whole():
         old = read_memory(file)
         update_memory(file, lambda memory: memory)
         new = read_memory(file)
-        assert (old.format, new.format) == (2, 7)
+        assert (old.format, new.format) == (2, 8)
         assert new.model_dump(exclude={"format"}) == old.model_dump(exclude={"format"})
         assert assess(file.stem, old.latest.state, new.latest.state).results() == []
 

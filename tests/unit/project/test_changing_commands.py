@@ -17,7 +17,7 @@ EXEMPT_FILES = (
     "blackstart/checking/packages.py",
     # These run their commands themselves: on the rack, in a twin, or as a fault or undo.
     "blackstart/practice/",
-    "blackstart/drills/engine/measurements/offline/restarts.py",
+    "blackstart/drills/engine/measurements/restarts.py",
     *(
         f"blackstart/copies/twin/{name}.py"
         for name in ("boot", "shell", "races/holds", "site/catch_up")

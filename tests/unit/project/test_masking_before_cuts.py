@@ -24,6 +24,7 @@ EXEMPT = {
     "observe/hoststate/agent/behaviour_logs.py: line[:60]",
     "observe/hoststate/agent/behaviour_logs.py: text[:LONGEST_LINE]",
     "observe/hoststate/agent/boot_jobs.py: line[:60]",
+    "observe/hoststate/agent/unsaved.py: glob.glob(f'/proc/{process.pid}/fd/*')[:256]",
     "observe/hoststate/behaviour/templates.py: message[:80]",
     "observe/monitors/probe/main.py: body[:200]",
     "predict/power/timeline.py: shorten(lane.note, LABEL - len(lane.name), placeholder='…')",

@@ -141,7 +141,7 @@ def test_state_before_an_upgrade_is_rewritten_whole(home: Path, version: str, nu
     stored = load_state(file)
     save_state(file, stored)
     rewritten = load_state(file)
-    assert (stored.format, rewritten.format) == (number, 8)
+    assert (stored.format, rewritten.format) == (number, 9)
     assert rewritten.model_dump(exclude={"format"}) == stored.model_dump(exclude={"format"})
     assert rewritten.state.units.value.units["photos.service"].file == "disabled"
 

@@ -17,8 +17,8 @@ END {
     for (user in last) if (count++ < 5) print last[user]
     if (!count && latest && edited > loaded) print latest
 }
-' | sort | while read -r user client port method; do
-    address=$(ip -o route get "$client" 2>/dev/null | sed -n 's/.* src \([^ ]*\).*/\1/p')
+' | sort -u | while read -r user client port method; do
+    address=$(ip route get "$client" 2>/dev/null | sed -n 's/.* src \([^ ]*\).*/\1/p')
     [ -z "$address" ] || echo "$user $client $address $port $method"
 done
 
@@ -91,12 +91,11 @@ examine() {
     [ "$own_uid" = 0 ] || { echo unprivileged; return; }
     program=$1; shift
     for row in $logins; do
-        IFS=' ' read -r login client address port method <<END
-$row
-END
+        IFS=' '; choose_login $row; IFS=$nl
         examine_login "$@" || return
     done
 }
+choose_login() { login=$1 client=$2 address=$3 port=$4 method=$5; }
 examine_login() {
     client_name=$client
     effective "$@" || { echo invalid; return 1; }

@@ -26,6 +26,8 @@ def compare_inside(pair: GuestBeforeAfter, compare: Compare) -> None:
     """Record what a running guest has lost, and one line for all that was not compared."""
     comparison, old, new = pair.comparison, pair.old, pair.new
     if new.has_reader:
+        if new.is_vm and not new.has_login:  # without an agent, its reader cannot enter it
+            _compare_ports(pair)
         return
     before = comparison.before.guest_states.get(old.key)
     after = comparison.after.guest_states.get(old.key)

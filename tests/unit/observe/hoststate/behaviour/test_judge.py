@@ -89,7 +89,7 @@ def table(*rows):
     row("new version with an error", "loss", connected(), {"version": "2"} | logging(REFUSED)),
     row("session of a new version", "loss", MQTT, {"version": "2"}),
     row("neighbour's session", "loss", MQTT, rebooted=False),
-    row("neighbour's idle pool", "warning", connected(5432), rebooted=False),
+    row("neighbour's idle pool", "doubt", connected(5432), rebooted=False),
     row("device that is off a day later", "quiet", MQTT, rebooted=False, later=DAY),
     row("site's host a day later", "loss", MQTT, later=DAY, peers={"192.0.2.20": "hub"}),
     row("twin", "quiet", MQTT, isolated=True),

@@ -223,10 +223,12 @@ def test_regression_is_detected_in_a_container_without_systemd_or_python():
     assert outcome(before, rebooted(container(), inside=broken)).startswith("lost")
 
 
+@pytest.mark.parametrize("is_declared", [False, True])
 @pytest.mark.parametrize(("ports", "lost"), [((22, 80), []), ((), ["22", "80"])])
-def test_machine_without_an_agent_must_open_its_ports_again(ports, lost):
+def test_machine_without_an_agent_must_open_its_ports_again(ports, lost, is_declared):
+    activity = {"frames": 9, "read_bytes": 1 << 30}
     before, after = (
-        node(vm(activity={"frames": 9, "read_bytes": 1 << 30, "ports": own}, age_s=999))
+        node(vm(activity=activity | {"ports": own}, age_s=999, has_reader=is_declared))
         for own in ((22, 80), ports)
     )
     assert [problem.subject.split("/")[-2] for problem in compare(before, after).lost] == lost

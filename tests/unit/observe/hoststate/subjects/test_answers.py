@@ -23,7 +23,15 @@ from blackstart.observe.hoststate.subjects.answers import (
     describe_answer,
     parse_answer,
 )
-from tests.support.states.subject_cases import case, engines, lost, table, uncompared, warning
+from tests.support.states.subject_cases import (
+    case,
+    engines,
+    lost,
+    pending,
+    table,
+    uncompared,
+    warning,
+)
 
 NONE = {"answers": {}}
 
@@ -109,7 +117,7 @@ OTHER_PAGE = warning("with another page", subject="q#page")
         "error text in half of the page",
         page(size=2048),
         page(size=1024, shows_error=True),
-        warning(subject="q#error"),
+        pending(subject="q#error", is_doubt=True),
     ),
     case(
         "error text in under half of the page",
