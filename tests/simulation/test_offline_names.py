@@ -225,6 +225,14 @@ def test_alias_of_a_public_name_is_lost_although_the_site_has_its_record(tmp_pat
 
 
 @pytest.mark.extended
+def test_page_with_other_content_during_the_cut_passes(tmp_path):
+    before, during = (page(status=200, final=200, digest=weather) for weather in ("sun", "unknown"))
+    changed = {"answers": state(answers={during.question.id: during}).answers}
+
+    assert OfflineDrill(tmp_path, [before], {"state": changed}).verdict == "pass"
+
+
+@pytest.mark.extended
 def test_page_that_shows_an_error_only_during_the_cut_is_unproven(tmp_path):
     before, during = (page(status=200, final=200, size=9000, shows_error=flag) for flag in (0, 1))
     changed = {"answers": state(answers={during.question.id: during}).answers}

@@ -19,6 +19,7 @@ from blackstart.model.faults.service_target import service_label
 from blackstart.model.results.fixes import is_repair
 from blackstart.model.site.consent_entry import Consent
 from blackstart.observe.hoststate.changes import PROCESS_PARTS
+from blackstart.observe.hoststate.clients.names import STUCK_RESOLVER
 from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
@@ -98,7 +99,10 @@ class BrokenServiceRestarter(DrillComponent):
         """Yield the losses of the ``broken`` services. Their consequences count as broken too."""
         for host, result in self.drill.hosts.latest_results().items():
             for loss in result.losses if host in self.services else ():
-                if (host, owner_of(loss.problem)) in self.broken:
+                is_stuck_resolver = (
+                    loss.problem.kind == STUCK_RESOLVER and self.drill.plan.internet_cut
+                )
+                if is_stuck_resolver or (host, owner_of(loss.problem)) in self.broken:
                     self.broken.update((host, owner_of(other)) for other in loss.consequences)
                     if needs_restart(loss, result.after):
                         yield result, loss

@@ -20,6 +20,7 @@ from blackstart.observe.hoststate.agent.client_network import LOCAL_NAME, NOT_SE
 from blackstart.observe.hoststate.agent.client_plan import HOST
 from blackstart.observe.hoststate.agent.clients import GATEWAY, INTERNET
 from blackstart.observe.hoststate.changes import StateRegression, join_first_names
+from blackstart.observe.hoststate.changes_builder import display_name
 from blackstart.observe.hoststate.clients import repairs
 from blackstart.observe.hoststate.clients.internet import is_internet_up
 from blackstart.observe.hoststate.clients.isolation import add_lookup_gap, has_conclusive_settings
@@ -27,7 +28,9 @@ from blackstart.observe.hoststate.clients.model import NAMES, PART, PATH, RESOLV
 from blackstart.observe.hoststate.clients.pair import ConnectivityBeforeAfter
 from blackstart.observe.hoststate.clients.public_resolvers import compare_container_resolvers
 from blackstart.observe.hoststate.clients.site import container_at, is_on_host
+lazy from blackstart.observe.hoststate.service_fixes import restart_fix
 
+STUCK_RESOLVER = "stuck resolver"
 LEASE_S = 3600
 """After this time, the name of a machine that was switched off may have expired with its lease."""
 
@@ -70,6 +73,8 @@ def compare_names(pair: ConnectivityBeforeAfter) -> None:
             _excuse(pair, text, failed)
             compare_container_resolvers(pair)
             return
+        if diagnosis is None and not reported & {*needs}:
+            needs += _add_stuck_resolvers(pair, failed)
     else:
         needs = [*_settings_losses(pair)]
     servers_text = ", ".join(map(pair.describe, pair.new.settings.all_servers))
@@ -80,6 +85,30 @@ def compare_names(pair: ConnectivityBeforeAfter) -> None:
     pair.add_loss(
         NAMES, f"{text}: {cause}", fix, cause=group or cause, needs=tuple(needs), explains=units
     )
+
+
+def _add_stuck_resolvers(pair: ConnectivityBeforeAfter, failed: Sequence[str]) -> Iterator[str]:
+    """Record the host's resolvers that have given up on the internet in a fault; yield their keys.
+
+    After many timeouts, a resolver may stop asking its upstream servers for a quarter of an hour.
+    """
+    comparison, before = pair.comparison, pair.comparison.before
+    is_after_fault = comparison.rules.fault and not (
+        comparison.rules.offline or comparison.rebooted
+    )
+    is_local = any(is_on_host(before, server) for server in pair.new.settings.all_servers)
+    if pair.owner or not (is_after_fault and is_local and pair.earlier.outside_name in failed):
+        return
+    questions = (exchange.question for exchange in (before.answers.value or {}).values())
+    for owner in dict.fromkeys(
+        question.owner for question in questions if question.protocol == "dns"
+    ):
+        text = f"{display_name(owner)} runs, but does not resolve public names again"
+        note = "to prevent this, make it keep asking, as with Unbound's infra-keep-probing"
+        fix = restart_fix(owner, before, comparison.after).with_note(note)
+        subject = f"{owner} public names"
+        comparison.add_missing("answers", text, fix, subject, owner=owner, kind=STUCK_RESOLVER)
+        yield f"answers/{subject}"
 
 
 def _compare_resolver(pair: ConnectivityBeforeAfter, server: str) -> bool:

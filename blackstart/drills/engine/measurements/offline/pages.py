@@ -14,9 +14,12 @@ from blackstart.observe.hoststate.changes_builder import display_name
 def page_doubts(
     names: HostNames, differences: Iterable[StateRegression]
 ) -> Iterator[StateRegression]:
-    """Yield a doubt for each page that needs a public server, or that changed during the cut."""
+    """Yield a doubt for each page that needs a public server, or whose status or redirect changed.
+
+    Other content is no sign of a loss: a page may show the time, or a weather report.
+    """
     for problem in differences:
-        if problem.part == "answers" and problem.fix:
+        if problem.part == "answers" and problem.fix and not problem.subject.endswith("#page"):
             yield problem.model_copy(update={"text": f"during the cut, {problem.text}"})
     seen = set()
     for key, exchange in (names.baseline.answers.value or {}).items():

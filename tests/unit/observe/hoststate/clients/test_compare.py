@@ -11,13 +11,16 @@ from blackstart.observe.hoststate.agent import client_network
 from blackstart.observe.hoststate.agent.client_names import ClientDnsResolver
 from blackstart.observe.hoststate.agent.client_targets import hosts_in_files_of, hosts_named_by
 from blackstart.observe.hoststate.agent.disks import FilesystemDeviceIndex
+from blackstart.observe.hoststate.changes_builder import StateComparisonOptions
 from blackstart.observe.hoststate.clients.model import (
     DnsResolverSettings,
     HostConnectivityState,
 )
+from blackstart.observe.hoststate.clients.names import STUCK_RESOLVER
 from blackstart.observe.hoststate.clients.site import is_set_once
 from blackstart.observe.hoststate.comparing.compare import compare
 from blackstart.observe.hoststate.diagnosing.assessment import assess
+from blackstart.observe.hoststate.fault_window import FaultWindow
 from blackstart.observe.hoststate.losses.logs import explain
 from blackstart.observe.hoststate.model import (
     AddressInterfaceInfo,
@@ -103,6 +106,18 @@ def side(result):
 
 def lease(result, end=9000):
     return {"answers": dns(result, name="printer", lease_file="/tmp/leases", lease_end=end)}
+
+
+def own_resolver(result):
+    host = client("127.0.0.1", error=result.replace("NOERROR", ""), replies={"127.0.0.1": result})
+    return state(**site(host, reaches_mirror=True), answers=dns("NOERROR", name="home.lan"))
+
+
+def test_resolver_that_has_given_up_on_its_upstream_in_a_fault_is_the_cause():
+    rules = StateComparisonOptions(fault=FaultWindow(0, 120))
+    (loss,) = assess("home", own_resolver("NOERROR"), own_resolver("SERVFAIL"), rules).losses
+    assert (loss.problem.owner, loss.problem.kind) == ("dns.service", STUCK_RESOLVER)
+    assert "can no longer resolve" in loss.consequences[0].text
 
 
 @table(
