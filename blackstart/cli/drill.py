@@ -160,6 +160,9 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     --allow-self allows faults that affect this machine, if blackstart survives them. Its reboot is
     the last drill of a run, and is judged after the boot (docs/how-to/only-server.md).
 
+    --if-reboot-pending reboots only the hosts on which an update awaits a reboot, one at a time. If
+    there is none, the exit code is 0 (docs/how-to/upgrades.md).
+
     --waive GUARD=REASON overrides one guard, and records the reason. --attended confirms that
     someone at the machines can power them on. --unattended runs only drills that have passed three
     times while someone watched.

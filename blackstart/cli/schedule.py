@@ -103,6 +103,7 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
 
     \b
       blackstart schedule add weekly --inventory inventory/home.yaml --on 'Sat 03:00' -- -k pve1
+      blackstart schedule add updates --inventory home.yaml --on 'Sun 03:00' -- --if-reboot-pending
       blackstart schedule add backups --inventory home.yaml --on 'Sun 04:00' --rehearse -- web
     """
     if rehearse and (unfit := {"--plan", "--upgrade"}.intersection(drill_args)):
@@ -345,9 +346,11 @@ def run(name: str, timed: bool) -> None:
     drills = notify.drills_directory(stored.words)
     before = notify.list_journal_files(drills)
     code = run_forwarding_signals(stored.own_command(sys.executable, unattended=timed))
+    new_journals = notify.list_journal_files(drills) - before
+    is_idle = notify.is_idle_run(stored.words, code, new_journals)
     if timed:
-        save_outcome(stored, describe_exit_code(code))
-    if timed and notify.list_journal_files(drills) == before:
+        save_outcome(stored, "no reboot was pending" if is_idle else describe_exit_code(code))
+    if timed and not (new_journals or is_idle):
         reason = f"the run ended with exit code {code} before any drill started"
         _record_missed_run(stored, now, reason)
     if not timed and code == 0:

@@ -22,6 +22,7 @@ from blackstart.runtime.directories import DRILLS
 from blackstart.ui.terminal import echo
 from blackstart.ui.waits import WaitLog, wait_log
 from blackstart.verify.verification.checks import VerifyTarget
+from blackstart.verify.verification.current_boot import read_boot
 from blackstart.verify.verification.lockouts import describe_refusal, is_lockout_final
 from blackstart.verify.verification.maintenance import (
     POLL_S,
@@ -33,7 +34,6 @@ from blackstart.verify.verification.maintenance import (
 )
 from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.outage import find_outages
-from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.stored_states import StoredHostRecord, find_named_record
 lazy from blackstart.connect import wiring

@@ -15,44 +15,6 @@ import click
 
 from blackstart.cli.options import INVENTORY
 from blackstart.errors import BlackstartError, Unproven, UsageError
-from blackstart.loader.inventory import load
-from blackstart.loader.site_directory import find_site_directories
-from blackstart.loader.stored import DamagedFile
-from blackstart.model.outages.subjects import hosts_with_login
-from blackstart.model.repairs.display import fix_fields
-from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.inventory import Inventory
-from blackstart.model.values.text import count
-from blackstart.runtime.directories import site_path, using_directories
-from blackstart.runtime.invocation import blackstart_command, module_command
-from blackstart.runtime.signals import (
-    child_environment,
-    run_forwarding_signals,
-    signals_as_interrupts,
-)
-from blackstart.ui.output import console
-from blackstart.ui.terminal import print_line
-from blackstart.verify.automation import publish, systemd
-from blackstart.verify.automation.message import Notification
-from blackstart.verify.automation.notify import DRILLS, find_destination_errors, send_message
-from blackstart.verify.automation.schedule import cron_command, reject_environment_secrets
-from blackstart.verify.automation.watch import reboots
-from blackstart.verify.automation.watch.fingerprint import HostFingerprint, read_fingerprints
-from blackstart.verify.automation.watch.run import WatchOptions, run_watch
-from blackstart.verify.automation.watch.state import (
-    DECISION_WORDS,
-    DIRECTORY,
-    WatchState,
-    lock_state,
-    read_state,
-    state_file,
-)
-from blackstart.verify.automation.watch.timer import (
-    find_site_of_timer,
-    install_watch_timer,
-    installed_directory,
-    watch_unit,
-)
 from blackstart.verify.automation.watch.timing import (
     DEFAULT_TIME,
     due_and_deadline,
@@ -60,10 +22,49 @@ from blackstart.verify.automation.watch.timing import (
     next_run,
 )
 from blackstart.verify.automation.watch.twins import ALWAYS, POLICIES
-from blackstart.verify.verification.status import read_site_status
 lazy from blackstart.cli.verify_twin import take_twin_options
 lazy from blackstart.connect.access import command_runner
+lazy from blackstart.loader.inventory import load
+lazy from blackstart.loader.site_directory import find_site_directories
+lazy from blackstart.loader.stored import DamagedFile
+lazy from blackstart.model.outages.subjects import hosts_with_login
+lazy from blackstart.model.repairs.display import fix_fields
+lazy from blackstart.model.results.verdict import Verdict
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.model.values.text import count
+lazy from blackstart.runtime.directories import WATCH, site_path, using_directories
+lazy from blackstart.runtime.invocation import blackstart_command, module_command
+lazy from blackstart.runtime.signals import (
+    child_environment,
+    run_forwarding_signals,
+    signals_as_interrupts,
+)
+lazy from blackstart.ui.output import console
+lazy from blackstart.ui.terminal import print_line
+lazy from blackstart.verify.automation import publish, systemd
+lazy from blackstart.verify.automation.message import Notification
+lazy from blackstart.verify.automation.notify import DRILLS, find_destination_errors, send_message
+lazy from blackstart.verify.automation.schedule import cron_command, reject_environment_secrets
+lazy from blackstart.verify.automation.watch import reboots
+lazy from blackstart.verify.automation.watch.fingerprint import HostFingerprint, read_fingerprints
+lazy from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 lazy from blackstart.verify.automation.watch.server import serving_status
+lazy from blackstart.verify.automation.watch.state import (
+    DECISION_WORDS,
+    WatchState,
+    lock_state,
+    read_state,
+    state_file,
+)
+lazy from blackstart.verify.automation.watch.timer import (
+    find_site_of_timer,
+    install_watch_timers,
+    installed_directory,
+    poll_unit,
+    remove_watch_timers,
+    watch_unit,
+)
+lazy from blackstart.verify.verification.status import read_site_status
 
 SCHEDULE = click.option(
     "--on",
@@ -101,7 +102,8 @@ def watch() -> None:
 
     Each run updates the status page, the metrics and Home Assistant. A notification goes to the
     inventory's "notify:" destinations only if the decision changed, a finding is new, fixed or
-    overdue, a host has rebooted, or a run was missed. The watch only reads from your hosts.
+    overdue, a host has rebooted, or a run was missed. A service that an update has broken is such
+    a finding. The watch only reads from your hosts.
     """
 
 
@@ -110,9 +112,10 @@ def watch() -> None:
 @SCHEDULE
 @_add_twin_options
 def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
-    """Install a systemd timer for the watch, and verify the site once as the baseline.
+    """Install systemd timers for the watch, and verify the site once as the baseline.
 
-    Run this again to change the options.
+    The watch runs on its schedule, and a few minutes after each reboot of a host. Run this again
+    to change the options.
 
     \b
       blackstart watch enable --inventory home.yaml
@@ -129,7 +132,8 @@ def enable(inventory_file: str, calendar: str, **twin: str | None) -> None:
             f"or have cron run this at {calendar}: {cron_command(str(Path.cwd()), command)}"
         )
     _enter_watch_directory(inventory.site)
-    install_watch_timer(inventory.site, calendar, command)
+    poll_command = module_command("blackstart", "watch", "poll", f"--inventory={file}")
+    install_watch_timers(inventory.site, calendar, command, poll_command)
     # The timer has neither an ssh agent nor a terminal, so the baseline must work without them.
     environment = child_environment()
     environment.pop("SSH_AUTH_SOCK", None)
@@ -184,6 +188,13 @@ def run(inventory_file: str, calendar: str | None, baseline: bool, **twin: str |
     sys.exit(UsageError.exit_code if inventory is None else verdict.exit_code)
 
 
+@watch.command(hidden=True)
+@INVENTORY
+def poll(inventory_file: str) -> None:
+    """Run the watch if a host has rebooted. A timer repeats this."""
+    _judge_reboots(Path(inventory_file).absolute())
+
+
 @watch.command()
 @INVENTORY
 def status(inventory_file: str) -> None:
@@ -197,11 +208,15 @@ def status(inventory_file: str) -> None:
     site = inventory.site
     _enter_watch_directory(site)
     stopped = False
-    if systemd.is_installed(watch_unit(site)):
-        timer = f"{watch_unit(site)}.timer"
-        stopped = systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active"
-        if stopped:
-            _print("problem", f"the timer {timer} is stopped, so the watch will not run", "red")
+    effects = {
+        watch_unit(site): "the watch will not run",
+        poll_unit(site): "reboots are judged late",
+    }
+    for unit in filter(systemd.is_installed, effects):
+        timer = f"{unit}.timer"
+        if systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active":
+            stopped = True
+            _print("problem", f"the timer {timer} is stopped, so {effects[unit]}", "red")
             enable = shlex.join([*systemd.systemctl_prefix(), "enable", "--now", timer])
             for label, text in fix_fields(enable):
                 _print(label, text)
@@ -241,7 +256,7 @@ def send_test(inventory_file: str) -> None:
 @watch.command()
 @INVENTORY
 def disable(inventory_file: str) -> None:
-    """Remove the watch's timer and state. The findings and the history of verify are kept."""
+    """Remove the watch's timers and state. The findings and the history of verify are kept."""
     file, inventory = Path(inventory_file).absolute(), None
     site = find_site_of_timer(file)  # this also works if the inventory is broken or deleted
     try:
@@ -255,13 +270,12 @@ def disable(inventory_file: str) -> None:
     if not systemd.is_installed(unit) and not state_file(site).exists():
         raise UsageError(f"the watch of {site} is not enabled for this user")
     with lock_state(site):
-        if systemd.is_installed(unit):
-            systemd.remove_timer(unit)
+        remove_watch_timers(site)
         with suppress(DamagedFile):
             for queued in (read_state(site) or WatchState(site=site)).outbox:
                 _print("not sent", f"{queued.title}\n{queued.body}", "yellow")
-        for suffix in (".json", ".html", ".lock"):
-            site_path(DIRECTORY / f"{site}{suffix}").unlink(missing_ok=True)
+        for suffix in (".json", ".html", ".lock", ".poll"):
+            site_path(WATCH / f"{site}{suffix}").unlink(missing_ok=True)
     if inventory is not None:
         publish.publish_results(inventory, site_path(DRILLS))
     _print("disabled", f"the watch of {site}")
@@ -311,18 +325,18 @@ def serve(
 
 
 def _judge_reboots_until(moment: datetime, file: Path) -> None:
-    """Wait for the next scheduled run, and run the watch without twins after each reboot."""
-    detector = reboots.RebootDetector()
+    """Wait for the next scheduled run, and poll for reboots meanwhile."""
     while (remaining_s := (moment - datetime.now(UTC)).total_seconds()) > 0:
         time.sleep(min(remaining_s, reboots.INTERVAL_S))
-        with suppress(BlackstartError, OSError):  # the scheduled run reports these
-            inventory = load(file)
-            with command_runner(inventory) as runner:
-                is_needed = detector.needs_run(inventory, runner)
-            if is_needed:
-                run_forwarding_signals(
-                    module_command("blackstart", "watch", "run", f"--inventory={file}")
-                )
+        _judge_reboots(file)
+
+
+def _judge_reboots(file: Path) -> None:
+    """Run the watch without twins if a host has rebooted, or its recovery is to be confirmed."""
+    with suppress(BlackstartError, OSError):  # the scheduled run reports these
+        if reboots.poll_boots(load(file)):
+            command = module_command("blackstart", "watch", "run", f"--inventory={file}")
+            run_forwarding_signals(command)
 
 
 def _load_real_site(file: Path) -> Inventory:

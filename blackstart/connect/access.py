@@ -58,13 +58,22 @@ def local_sudo(access: SshAccess) -> SudoSession | None:
 
 
 def ssh_targets(
-    inventory: Inventory, secrets: Path | None = None, here: Collection[str] = ()
+    inventory: Inventory,
+    secrets: Path | None = None,
+    here: Collection[str] = (),
+    *,
+    with_sudo: bool = True,
 ) -> Mapping[str, SshTarget]:
     """Return a target for every host that has a login and is not this machine."""
     guests = {name: guest.address for name, guest in inventory.guests.items()}
     nodes = {name: node.address for name, node in inventory.nodes.items()}
     return {
-        name: ssh_target(access, str(address), (name, f"{name}.{inventory.domain}"), secrets)
+        name: ssh_target(
+            access if with_sudo else access.model_copy(update={"sudo": False}),
+            str(address),
+            (name, f"{name}.{inventory.domain}"),
+            secrets,
+        )
         for name, address in {**guests, **nodes}.items()
         if name not in here and (access := inventory.ssh_of(name)) is not None
     }
@@ -112,6 +121,14 @@ def command_runner(inventory: Inventory) -> Iterator[CommandRunner]:
     """Yield a runner like ``ssh_runner``, which reaches this machine's own node without ssh."""
     with ssh_runner(inventory) as over_ssh:
         yield local_runner(inventory, over_ssh, local_nodes(inventory))
+
+
+@contextmanager
+def runner_without_sudo(inventory: Inventory) -> Iterator[CommandRunner]:
+    """Yield a runner like ``command_runner`` that never runs sudo, nor reads its passwords."""
+    here = local_nodes(inventory)
+    with closing(SshRunner(ssh_targets(inventory, here=here, with_sudo=False))) as remote:
+        yield LocalCommandRunner(here, remote)
 
 
 def tunnels_of(inventory: Inventory, runner: SshRunner) -> Mapping[str, Tunnel]:

@@ -13,15 +13,14 @@ from pathlib import Path
 from typing import Any, Literal, Protocol
 
 from blackstart.drivers.reachability import UnreachableEndpoints
-from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
-from blackstart.model.hypervisors.proxmox_facts import ClusterVotes
 from blackstart.model.site.site_kind import SiteKind
 lazy from blackstart.drivers.dhcp.refusals import DhcpRefusalListener
 lazy from blackstart.model.faults.deadman import DeadManTimer
 lazy from blackstart.model.faults.practice_ups import PowerSequenceProgress, PowerSequenceRequest
 lazy from blackstart.model.faults.undo import UndoStep
 lazy from blackstart.model.hosts.boot import HostBootFacts
-lazy from blackstart.model.hypervisors.proxmox_facts import ProxmoxVolume
+lazy from blackstart.model.hosts.open_writes import FileServerQuery, HostShareWrites
+lazy from blackstart.model.hypervisors.proxmox_facts import ClusterVotes, ProxmoxVolume
 lazy from blackstart.model.hypervisors.restore_points import BackedUpGuestConfig
 lazy from blackstart.model.network.dhcp_facts import DhcpLeaseTestResult
 lazy from blackstart.model.network.dhcp_offer import DhcpOffer

@@ -109,6 +109,7 @@ lazy from blackstart.plugin.known_state import with_known_state
 lazy from blackstart.plugin.missing_site import stop_without_site
 lazy from blackstart.plugin.outlook import RunPrecheckPlugin
 lazy from blackstart.plugin.own_reboot import move_own_reboot_last
+lazy from blackstart.plugin.pending_reboots import PendingRebootPlugin
 lazy from blackstart.plugin.service_source import ServiceLister
 lazy from blackstart.plugin.tally import DrillSummaryPlugin
 lazy from blackstart.plugin.targets import describe_planned_drill
@@ -200,6 +201,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="allow faults that affect the machine which runs blackstart, if it can survive them",
     )
     group.addoption(
+        "--if-reboot-pending",
+        action="store_true",
+        help="run only the reboot drills of hosts on which an update awaits a reboot",
+    )
+    group.addoption(
         "--refuse-blockers",
         action="store_true",
         help="never ask whether to run a drill that has a blocker; refuse it",
@@ -286,6 +292,8 @@ def load_site(early_config: pytest.Config) -> None:
         check_options(given)
         suites.check_options(given)
         twin.check_options(given)
+        if given.if_reboot_pending and (given.simulated or given.twin):
+            raise UsageError("--if-reboot-pending is only for real drills")
         if given.inventory is not None:
             twins = twin.drill_process_session() if given.twin else None
             inventory = early_config.stash[INVENTORY] = load(resolve_shipped(given.inventory))
@@ -389,6 +397,9 @@ def pytest_configure(config: pytest.Config) -> None:
         service_drills = ServiceDrillsPlugin(config, inventory, _service_source)
         config.pluginmanager.register(service_drills, "blackstart-services")
         config.pluginmanager.register(LocalHostWarningPlugin(), "blackstart-local-host")
+        if config.getoption("if_reboot_pending"):
+            pending_reboots = PendingRebootPlugin(config, inventory)
+            config.pluginmanager.register(pending_reboots, "blackstart-pending-reboots")
     if file or inventory is not None:
         accounting = CheckCoverageTracker(config)
         config.pluginmanager.register(accounting, "blackstart-accounting")

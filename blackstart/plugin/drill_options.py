@@ -20,12 +20,15 @@ from blackstart.plugin.targets import is_selected_by_name
 from blackstart.plugin.user_code import runs_user_code
 lazy from blackstart.drills.safety.options import DrillOptions, unused_path
 lazy from blackstart.drills.safety.state_directory import machine_directory
+lazy from blackstart.model.results.pending_reboot import PendingReboot
 lazy from blackstart.model.values.durations import parse_duration
 lazy from blackstart.plugin.identity import choose_name, identify, recorded_names
 lazy from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
 lazy from blackstart.reports.drill.previous_times import past_drills
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
+PENDING_REBOOT: pytest.StashKey[PendingReboot] = pytest.StashKey()
+"""Why the target of a test should reboot; set with ``--if-reboot-pending``."""
 _RUN_ID = pytest.StashKey[str]()
 MAX_NAME_BYTES = 150
 """The length of a drill's directory name, without the suffixes of a test's further drills."""
@@ -70,6 +73,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         want_consent=partial(want_consent, config, item.nodeid),
         use_consent=partial(use_consent, config, item.nodeid) if is_preview else None,
         unsupported_command=partial(unsupported_command, config),
+        pending_reboot=item.stash.get(PENDING_REBOOT, None),
         allow_self=config.getoption("allow_self"),
         hand_over=PytestHandOver(item) if is_resumable(item) else None,
     )

@@ -21,6 +21,8 @@ RESULT_CODE, SHOWN = "blackstart_result_code", "blackstart_shown"
 whether its printed result has all reasons."""
 HAS_RESULT = pytest.StashKey[bool]()
 """Marks a scenario, whose exit code and JUnit properties come from its result after teardown."""
+IS_IDLE = pytest.StashKey[bool]()
+"""Marks a run that has rightly selected no drill, because no update awaits a reboot."""
 EXIT_CODES: pytest.StashKey[ExitCodePlugin] = pytest.StashKey()
 _WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
@@ -121,6 +123,8 @@ class ExitCodePlugin:
                 session.exitstatus = UsageError.exit_code
             elif self.unproven:
                 session.exitstatus = Unproven.exit_code
+        elif exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and config.stash.get(IS_IDLE, False):
+            session.exitstatus = pytest.ExitCode.OK
         elif exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED or (
             exitstatus == pytest.ExitCode.OK and self.skipped and not self.passed
         ):

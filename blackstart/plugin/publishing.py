@@ -14,6 +14,7 @@ lazy from allure_pytest.listener import AllureListener
 
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.display import LOG, is_brief, will_run
+from blackstart.plugin.outcome import IS_IDLE
 from blackstart.runtime.directories import (
     ALLURE_RESULTS,
     DRILL_LOG,
@@ -29,7 +30,11 @@ lazy from blackstart.model.site.inventory import Inventory
 lazy from blackstart.reports.drill.allure_logger import MaskingFileLogger
 lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
 lazy from blackstart.verify.automation.drill_run import DrillRun
-lazy from blackstart.verify.automation.notify import list_journal_files, notify_about_drills
+lazy from blackstart.verify.automation.notify import (
+    list_journal_files,
+    notify_about_drills,
+    send_with_heartbeat,
+)
 
 PUBLISHING: pytest.StashKey[PublishingPlugin] = pytest.StashKey()
 PARENT_REPORTS = "--parent-reports"
@@ -89,6 +94,7 @@ class PublishingPlugin:
         self._run: DrillRun | None = None
         self._earlier_journals: frozenset[Path] = frozenset()
         self._has_drills = False
+        self._is_idle = False
         self._exit_code: int = pytest.ExitCode.INTERNAL_ERROR
 
     @property
@@ -146,6 +152,7 @@ class PublishingPlugin:
         config = session.config
         drills = [item for item in session.items if item.get_closest_marker("drill")]
         self._has_drills = bool(drills)
+        self._is_idle = config.stash.get(IS_IDLE, False)
         if self._options.drill_log:
             config.stash[LOG] = config.invocation_params.dir / self._options.drill_log
         # pytest-xdist's controller has no items.
@@ -183,6 +190,9 @@ class PublishingPlugin:
         self._publish()
 
     def _publish(self) -> None:
+        if self._is_idle and self._is_publisher and self._options.unattended:
+            self._is_idle = False
+            send_with_heartbeat(self._inventory, None)
         run, self._run = self._run, None
         if run is None:
             return

@@ -11,7 +11,7 @@ from blackstart.errors import BlackstartError, Unproven, UsageError
 from blackstart.model.values.text import count, join_first
 from blackstart.plugin.consent_hints import consent_hints
 from blackstart.plugin.display import TerminalOutputPlugin, is_quiet, replaces_progress
-from blackstart.plugin.outcome import EXIT_CODE, REASONS, REFUSED, RESULT_CODE, SHOWN
+from blackstart.plugin.outcome import EXIT_CODE, IS_IDLE, REASONS, REFUSED, RESULT_CODE, SHOWN
 from blackstart.plugin.user_code import has_user_code_run
 lazy from blackstart.model.site.inventory import Inventory
 lazy from blackstart.reports.drill.summary import describe_no_change
@@ -104,6 +104,8 @@ class DrillSummaryPlugin:
 
     def pytest_terminal_summary(self, exitstatus: int) -> None:
         """Print the reasons that pytest does not show, the count and the next step."""
+        if self._config.stash.get(IS_IDLE, False):
+            return
         self._display.print_omissions()
         quiet = is_quiet(self._config)
         shown = [it for it in RESULTS if quiet or it == "skipped"]

@@ -25,6 +25,7 @@ from blackstart.model.results.boot_tests import BootTestStatus
 from blackstart.model.results.cause import FindingRootCause
 from blackstart.model.results.finding import (
     CAME_BACK,
+    LOSS_CHECKS,
     OPEN_FAULT,
     Finding,
     FindingOrigin,
@@ -419,7 +420,7 @@ def _build_lines(
     wrong = (decision.blockers, decision.unseen, *remaining)
     blockers, unproven, warnings, minor = wrong if limits.rows is None else group_by_cause(wrong)
     listed = _FindingFormatter(report, limits)
-    lost = sum(finding.check == CAME_BACK or _is_race(finding) for finding in decision.blockers)
+    lost = sum(finding.check in LOSS_CHECKS or _is_race(finding) for finding in decision.blockers)
     most, most_warnings = limits.blockers and max(limits.blockers, lost), limits.others
     if report.judges_reboot:
         most = most_warnings = None

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 VERIFIED = Path("reports/verify")
 """The directory in which ``verify`` stores its results."""
+WATCH = VERIFIED.parent / "watch"
 DRILLS = Path("reports/drills")
 TWIN_DRILLS = Path("reports/twin/drills")
 """The default directory of twin drills, which is separate from that of real ones."""

@@ -31,12 +31,12 @@ class Case:
     Attributes:
         kinds: Exactly the kinds of the printed fix.
         advice: Instead of ``kinds``: text in a suggestion that must not be labelled ``fix:``.
-        condition: With ``kinds``: the words before the commands, unless the kinds have their own.
+        condition: With ``kinds``: the last words before the commands, unless the kinds have some.
         setup: Makes the host healthy. A reboot follows.
         breaks: Runs before ``verify --before``, so it should leave the running service intact.
         breaks_later: Runs after ``verify --before`` has stored the healthy state.
         request: Runs on the client. It must fail after a loss, and succeed in the end.
-        manual_repair: Follows the advice. Without it, the finding may remain.
+        manual_repair: Follows the advice, or the note of a fix. Without it, the finding may remain.
         absent: A finding that would be a second report of the same cause, or a false alarm.
     """
 
@@ -68,6 +68,7 @@ class Group:
         packages: Debian packages beyond the base image.
         setup: Runs on the host before the setup of the cases.
         client_setup: Runs first, on the client. It may leave servers running.
+        has_baseline: Whether ``verify`` also runs before the cases break the host.
         sudo: Whether blackstart and the pastes log in as ``admin`` instead of root.
         expected_losses: Regular expressions for the differences that the fixes intend.
         inventory: Further top-level YAML for the inventory.
@@ -80,6 +81,7 @@ class Group:
     packages: Sequence[str] = ()
     setup: str = ""
     client_setup: str = ""
+    has_baseline: bool = False
     sudo: bool = False
     expected_losses: Sequence[str] = ()
     inventory: str = ""

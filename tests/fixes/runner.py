@@ -45,6 +45,8 @@ class GroupRunner:
     def _run_steps(self) -> None:
         host, group = self.host, self.group
         self._set_up()
+        if group.has_baseline:
+            verify(host, group, "--before", RECOVERY_TIMEOUT_S)
         self._run_scripts(case.breaks for case in group.cases)
         before = verify(host, group, "--before", RECOVERY_TIMEOUT_S)
         healthy_state = shutil.copytree(host.home, host.directory / "healthy")
@@ -119,7 +121,7 @@ class GroupRunner:
         fixes = {
             finding.suggestion: finding
             for finding in findings
-            if finding.label == label and finding.suggestion.startswith(preface)
+            if finding.label == label and preface in finding.suggestion
         }
         if len(fixes) != 1:
             self._report(case.name, f"expected one fix, got {len(fixes)}", *findings)
@@ -127,7 +129,10 @@ class GroupRunner:
         (finding,) = fixes.values()
         if finding.kinds != {kind.name for kind in case.kinds}:
             self._report(case.name, f"the fix has the kinds {sorted(finding.kinds)}", finding)
-        self.paste_twice(case, finding.suggestion.removeprefix(preface))
+        self.paste_twice(
+            case, finding.suggestion.partition(preface)[2] if preface else finding.suggestion
+        )
+        self._run_scripts([case.manual_repair])
         self._repaired.append(case)
 
     def paste_twice(self, case: Case, line: str) -> None:

@@ -13,7 +13,7 @@ from tests.support.servers.sshd import SSHD, make_key
 pytestmark = pytest.mark.integration
 
 TIMEOUT_S = 300.0
-UNIT = "blackstart-watch@lab"
+UNIT, POLL = "blackstart-watch@lab", "blackstart-boots@lab"
 SITE = """\
 site: lab
 domain: lab.test
@@ -85,7 +85,8 @@ def test_watch_notifies_only_when_a_misconfiguration_appears_and_when_it_is_fixe
         shell("ln -s /usr/lib/systemd/system/all.target /etc/systemd/system/default.target")
         shell(SETUP)
         watch("enable --on yearly", directory="/var/lib/site")
-        assert shell(f"systemctl is-active {UNIT}.timer") == "active\n"
+        assert shell(f"systemctl is-active {UNIT}.timer {POLL}.timer").split() == ["active"] * 2
+        shell(f"systemctl stop {POLL}.timer; systemctl start {POLL}.service")
         assert (site / "received").read_text() == ""
 
         shell("systemctl disable notes.service")
@@ -104,7 +105,5 @@ def test_watch_notifies_only_when_a_misconfiguration_appears_and_when_it_is_fixe
         assert f"systemctl enable --now {UNIT}.timer" in watch("status", code=1)
         (site / "site.yaml").unlink()  # the timer can be removed even so
         watch("disable")
-        assert "watch@" not in shell(
-            "find /etc/systemd/system /var/lib/systemd; systemctl --failed"
-        )
+        assert "@lab" not in shell("find /etc/systemd/system /var/lib/systemd; systemctl --failed")
         assert list((site / "reports/watch").iterdir()) == []

@@ -13,8 +13,8 @@ from blackstart.model.results.finding import FINDINGS
 from blackstart.model.results.verdict import Verdict
 from blackstart.plugin import observations
 from blackstart.verify.verification import late_apis
+from blackstart.verify.verification.current_boot import CurrentBoot
 from blackstart.verify.verification.observation import HostObservationRequest, HostObservations
-from blackstart.verify.verification.previous_boot import CurrentBoot
 from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests.support.checks.check_runner import CHECKS
 from tests.support.common import inline_pytest

@@ -132,6 +132,7 @@ def begin_entry(
         "unwatched": not (options.watched or options.unattended),
         "inventory": inventory_file(),
         "waived": dict(options.waive),
+        "pending_reboot": options.pending_reboot and options.pending_reboot.model_dump(mode="json"),
     }
     if SLOWNESS > 1:
         is_rack = kind is SiteKind.REAL and inventory.rack is not None

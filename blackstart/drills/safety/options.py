@@ -16,6 +16,7 @@ from blackstart.model.results.verdict import Judgement
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.forecast.model import PastDrill
+lazy from blackstart.model.results.pending_reboot import PendingReboot
 
 AUTO: Final = "auto"
 """The duration of a scenario whose fault lasts as long as the real event, within its consent."""
@@ -161,6 +162,7 @@ class DrillOptions:
       It is set if the run ends with the missing consents, which refusals then omit.
     - ``unsupported_command``: returns the error of a test's command that the simulation lacks.
     - ``past_drills``: returns the latest real drills of a site, oldest first.
+    - ``pending_reboot``: the updates that await the drill's reboot, if they were read.
     - ``allow_self``: the fault may affect the machine that runs blackstart.
     - ``hand_over``: set if the scenario can continue after a reboot of that machine.
     """
@@ -195,6 +197,7 @@ class DrillOptions:
     has_user_code: bool = False
     unsupported_command: Callable[[], Exception | None] = lambda: None
     run_id: str = ""
+    pending_reboot: PendingReboot | None = None
     allow_self: bool = False
     hand_over: RebootHandOver | None = None
 

@@ -43,6 +43,10 @@ OFFER_CAME_BACK = "dhcp_offer_came_back"
 """The check that compares a DHCP server's offer with that before its host's last reboot."""
 CAME_BACK = "host_came_back"
 """The check that compares a host with its state before its last reboot."""
+SURVIVE_UPDATES = "services_survive_updates"
+"""The check that compares a service with its state before the update of its image or package."""
+LOSS_CHECKS = (CAME_BACK, SURVIVE_UPDATES)
+"""The checks whose failures are observed losses, and not predictions."""
 LEFT_STOPPED = "nothing_is_left_stopped"
 """The warning about what the owner stopped around a reboot, and has not started again."""
 RECONNECTS = "services_reconnect"
@@ -452,7 +456,7 @@ def expired_acceptance_findings(inventory: Inventory, today: date) -> tuple[Find
 def _urgency_sort_key(finding: Finding) -> tuple[bool | str, ...]:
     """Sort a lost quorum first, then by impact, and a reboot's losses before predictions."""
     critical = finding.severity is Severity.CRITICAL
-    is_prediction = finding.check != CAME_BACK
+    is_prediction = finding.check not in LOSS_CHECKS
     stops_dns = finding.check in _DNS_OUTAGES
     impact = (not finding.awaits_quorum, not (finding.blocks_boot or stops_dns), not critical)
     is_general = not (critical or finding.predicts_loss)

@@ -37,16 +37,20 @@ class HostStateDifference(Record):
 
 
 class HostStateDiff(Record):
-    """One host's differences. ``compared`` counts what was compared, as text."""
+    """One host's differences. ``compared`` counts what was compared, as text.
+
+    ``kernels`` are the releases before and after, if they differ.
+    """
 
     host: str
     compared: str = ""
     rows: tuple[HostStateDifference, ...] = ()
     uncompared: tuple[str, ...] = ()
     coverage: ComparisonCoverage | None = None
+    kernels: tuple[str, str] | None = None
 
     @model_serializer(mode="wrap")
-    def _omit_missing_coverage(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:
+    def _omit_missing_fields(self, serialize: SerializerFunctionWrapHandler) -> dict[str, Any]:
         """Keep the JSON of older drills as it is, because their evidence packs have its digest."""
         return {key: value for key, value in serialize(self).items() if value is not None}
 

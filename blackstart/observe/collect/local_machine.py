@@ -8,11 +8,15 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from pathlib import Path
 
-from blackstart.linux.resolvers import upstream_servers
 from blackstart.model.site.inventory import Inventory
-from blackstart.model.snapshots.facts import Observed
-from blackstart.model.snapshots.precondition_facts import LocalMachineFacts, LocalMount, LocalRoute
-from blackstart.observe.collect.host.mounts import read_mounted
+lazy from blackstart.linux.resolvers import upstream_servers
+lazy from blackstart.model.snapshots.facts import Observed
+lazy from blackstart.model.snapshots.precondition_facts import (
+    LocalMachineFacts,
+    LocalMount,
+    LocalRoute,
+)
+lazy from blackstart.observe.collect.host.mounts import read_mounted
 
 SOURCE = "/proc/net, /proc/self/mounts, /etc/resolv.conf of this machine"
 ROOT = Path("/")

@@ -265,7 +265,7 @@ class RunningContainer(Record):
         user: The user who runs a rootless Podman container.
         restart: Its restart policy, or ``remove`` if it is removed when it stops.
         compose_edit: Unused; states of version 0.6.0 have a command here.
-        id: The start of its id.
+        id: The start of its id, as ``image_id`` is that of its image's.
         fixed_addresses: Those of its ``addresses`` that its definition sets.
         contested_addresses: Those of them that Docker may give to another container at a boot.
         ephemeral_databases: The directories of its databases that are in its writable layer or an
@@ -288,6 +288,7 @@ class RunningContainer(Record):
     fixed_addresses: tuple[str, ...] = ()
     contested_addresses: tuple[str, ...] = ()
     id: str = ""
+    image_id: str = ""
     ephemeral_databases: dict[str, float | None] | None = None
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 from blackstart.loader.stored import UnusableFile
@@ -14,6 +15,7 @@ from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessmen
 from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
+from blackstart.observe.hoststate.updates.attribution import updates_behind, with_way_back
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import HostUpgradeFacts, kernel_rollback
 from blackstart.predict.upgrades.run import (
@@ -81,8 +83,11 @@ def _compare_with_saved_state(
         run.inventory, host, kept.state, reading.state, run.now.date()
     ).with_logs(reading.logs)
     result = with_diagnoses(with_lost_races(result, reading.races))
+    causes = [updates_behind(loss, result, reading.updates) for loss in result.losses]
+    result = replace(result, losses=tuple(map(with_way_back, result.losses, causes, strict=True)))
     changes, has_failed = result.changes, not all(it.is_pending for it in result.confirmed_losses)
-    back = _rollback_options_after(run, host, reading, changes) if has_failed else []
+    is_explained = all(causes) or not has_failed
+    back = [] if is_explained else _rollback_options_after(run, host, reading, changes)
     run.add_finding(KEPT, host, Verdict.PASS)
     evidence = (f"compared with {file}", *(f"rollback: {it}" for it in back))
     retry = run.command("--after upgrade")

@@ -38,7 +38,7 @@ def save_states(
     hosts = _without_closed_guests(run, hosts)
     run.document = {"when": "before", "hosts": {host: {} for host in hosts}}
     run.lines += [("pending", f"{host}: {text}") for host, text in due.items()]
-    kept = {host: _save_host_state(run, host, reading.state) for host, reading in hosts.items()}
+    kept = {host: _save_host_state(run, host, reading) for host, reading in hosts.items()}
     if fresh := [host for host, text in kept.items() if not text]:
         run.lines.append(
             ("saved", f"the current state of {', '.join(fresh)}, in {site_path(STATES)}")
@@ -65,12 +65,12 @@ def _without_closed_guests(
     return remaining
 
 
-def _save_host_state(run: UpgradeVerifyRun, host: str, state: HostState) -> str:
+def _save_host_state(run: UpgradeVerifyRun, host: str, reading: HostUpgradeFacts) -> str:
     """Save a host's pre-upgrade state, and return a remark for the user, or "".
 
     An existing saved state is kept if it is the better baseline for the comparison.
     """
-    file = run.state_files(host)[0]
+    file, state = run.state_files(host)[0], reading.state
     if is_wholly_unreadable(state):
         run.report_unreadable_host(host, state, Severity.WARNING)
         return "could not be read" + ("; the earlier saved state is kept" if file.exists() else "")
@@ -84,7 +84,7 @@ def _save_host_state(run: UpgradeVerifyRun, host: str, state: HostState) -> str:
                 or _incomplete_parts(state) - _incomplete_parts(old.state)
             ):
                 text = _archive_old_state(file, old)
-            old = PreUpgradeState(taken_at=run.now, state=state)
+            old = PreUpgradeState(taken_at=run.now, state=state, software=reading.software)
             save_state(file, old)
     except UnusableFile as error:
         run.add_finding(KEPT, host, Verdict.FAIL, problem=str(error), fix=f"delete {file}")

@@ -19,6 +19,8 @@ from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.cluster_states import survey_clusters
 from blackstart.observe.hoststate.reading.host_reader import EVERYTHING, READ_S, HostStateReader
 from blackstart.observe.hoststate.reading.site_readers import guest_readers, host_readers
+from blackstart.observe.hoststate.updates import software
+from blackstart.observe.hoststate.updates.changes import StateWithSoftware, find_updates
 from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting.waiter import (
     HostRecoveryWaiter,
@@ -33,12 +35,13 @@ WAY_BACK_S = sections.max_duration_s(read_rollback.SECTIONS) + sections.LOGIN_S
 
 def host_timeout_s(inventory: Inventory) -> float:
     """Return the timeout for reading one host, which includes the wait for its services."""
-    return 2 * (READ_S + sections.LOGIN_S) + longest_wait_s(inventory) + WAY_BACK_S
+    reads_s = 2 * (READ_S + sections.LOGIN_S + software.TIMEOUT_S)
+    return reads_s + longest_wait_s(inventory) + WAY_BACK_S
 
 
 def read_hosts(
     site: SiteDrivers,
-    saved: Mapping[str, HostState] | None = None,
+    saved: Mapping[str, StateWithSoftware] | None = None,
     report: Callable[[str], None] = lambda _: None,
 ) -> dict[str, HostUpgradeFacts]:
     """Read all hosts and guests in parallel; an unreachable one has only unknown facts.
@@ -71,20 +74,23 @@ def unreadable_host_reading(why: str | Exception) -> HostUpgradeFacts:
 def _read_host(
     site: SiteDrivers,
     reader: HostStateReader,
-    saved: Mapping[str, HostState] | None,
+    saved: Mapping[str, StateWithSoftware] | None,
     report: Callable[[str], None],
 ) -> HostUpgradeFacts:
     reasons: dict[str, Any] = {}
     if saved is None:
         state = reader.read_baseline()
     elif reader.host in saved:
-        state, reasons = _read_after_upgrade(site, reader, saved[reader.host], report)
+        state, reasons = _read_after_upgrade(site, reader, saved[reader.host].state, report)
     else:
         state = reader.read()
     try:
-        answers = sections.run(
-            reader.runner, reader.host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S
-        )
+        runner, host = reader.runner, reader.host
+        answers = sections.run(runner, host, read_rollback.SECTIONS, timeout_s=WAY_BACK_S)
+        reasons["software"] = software.read_software(runner, host)
+        if saved and host in saved:
+            after = StateWithSoftware(state, reasons["software"])
+            reasons["updates"] = tuple(find_updates(runner, host, saved[host], after))
     except DriverError as error:
         return unreadable_host_reading(error).model_copy(update={"state": state, **reasons})
     menu, root = read_rollback.parse_rollback_options(answers)

@@ -7,6 +7,8 @@ from pydantic import TypeAdapter
 from blackstart.model.hosts.races import StartupRaceDiagnosis
 from blackstart.model.values.observed import Observed, Record
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.updates.changes import SoftwareUpdate
+from blackstart.observe.hoststate.updates.software import InstalledSoftware
 
 MIN_SNAPSHOT_MIB = 1024
 """The space that a thick LVM snapshot needs for an upgrade."""
@@ -47,8 +49,10 @@ class HostUpgradeFacts(Record):
     menu: Observed[BootMenu]
     root: Observed[RootVolume]
     logs: dict[str, list[str]] = {}  # noqa: RUF012 - pydantic copies it
-    races: dict[str, StartupRaceDiagnosis] = {}  # noqa: RUF012
     """The log of each unit or container that has lost something in the upgrade."""
+    races: dict[str, StartupRaceDiagnosis] = {}  # noqa: RUF012
+    software: InstalledSoftware = InstalledSoftware()
+    updates: tuple[SoftwareUpdate, ...] = ()
 
 
 READINGS: TypeAdapter[dict[str, HostUpgradeFacts]] = TypeAdapter(dict[str, HostUpgradeFacts])

@@ -11,6 +11,8 @@ from blackstart.loader.stored import UnusableFile, load_record
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.updates.changes import StateWithSoftware
+from blackstart.observe.hoststate.updates.software import InstalledSoftware
 from blackstart.runtime.directories import VERIFIED, site_path
 from blackstart.runtime.permissions import private_directory, write_private
 
@@ -26,6 +28,7 @@ class PreUpgradeState(Record):
     taken_at: AwareDatetime
     passed_at: AwareDatetime | None = None
     state: HostState
+    software: InstalledSoftware = Field(default_factory=InstalledSoftware)
 
 
 def load_state(file: Path) -> PreUpgradeState | None:
@@ -58,7 +61,9 @@ def state_files(inventory: Inventory, host: str, here: Collection[str] | None) -
     return (STATES / f"{host}@localhost.json",) if host in here else (alone,)
 
 
-def saved_states(inventory: Inventory, here: Collection[str] | None) -> dict[str, HostState]:
+def saved_states(
+    inventory: Inventory, here: Collection[str] | None
+) -> dict[str, StateWithSoftware]:
     """Return the saved state of each host that has a usable one. See ``state_files``."""
     states = {}
     for host in (*inventory.nodes, *inventory.guests):
@@ -66,5 +71,5 @@ def saved_states(inventory: Inventory, here: Collection[str] | None) -> dict[str
             if kept := next(
                 filter(None, map(load_state, state_files(inventory, host, here))), None
             ):
-                states[host] = kept.state
+                states[host] = StateWithSoftware(kept.state, kept.software)
     return states

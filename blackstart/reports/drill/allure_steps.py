@@ -24,7 +24,12 @@ from blackstart.reports.drill.directory import (
     read_directory,
     service_logs,
 )
-from blackstart.reports.drill.key_points import key_points_of, recovery_s, remarks_on_test
+from blackstart.reports.drill.key_points import (
+    describe_updates,
+    key_points_of,
+    recovery_s,
+    remarks_on_test,
+)
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.summary import FILE_NAME as SUMMARY
 from blackstart.reports.drill.summary import DrillSummary
@@ -156,6 +161,8 @@ def _add_result(body: Element, recorded: RecordedDrill, summary: DrillSummary) -
         paragraph(body, remark)
     if summary.strength.qualifies_result:
         _add_labelled(body, "Strength", summary.formatted_strength)
+    for text in describe_updates(summary):
+        _add_labelled(body, "Update", text)
     for aspect in summary.strength.untested:
         _add_labelled(body, "Untested", aspect)
     for invariant in summary.invariants:

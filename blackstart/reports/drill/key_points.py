@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from blackstart.model.faults.strength import INSIDE_LIMITS
+from blackstart.model.results.host_comparison import COPY_OF
 from blackstart.model.results.invariant_names import CAME_BACK, REBOOT_COMMAND_WARNING
 from blackstart.model.results.monitor_results import INVARIANT as MONITORS_AGREE
 from blackstart.model.results.reasons import EngineVerdictReason, with_plain_name
@@ -239,3 +240,20 @@ def _next_steps(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[str]
         yield f"after the repair: {recorded.command_line(f'findings repaired {ids}')}"
     elif summary.verdict is Verdict.UNPROVEN and not summary.plan_only:
         yield "run the drill again, because this one is unproven"
+
+
+def describe_updates(summary: DrillSummary) -> Iterator[str]:
+    """Yield what a drill's reboots have brought, or the update that is still waiting for one."""
+    pending, targets = summary.pending_reboot, ", ".join(summary.targets)
+    if pending and summary.marks.active_at is None:
+        yield f"the update of {targets} is still waiting for a reboot: {pending.describe()}"
+        return
+    kernels = {host.host: host.kernels for host in summary.hosts}
+    for host, releases in kernels.items():
+        if releases and not host.startswith(COPY_OF):
+            yield f"{host} went from kernel {releases[0]} to {releases[1]}"
+    if pending and pending.kernels and targets in kernels and not kernels[targets]:
+        running, expected = pending.kernels
+        yield f"{targets} has booted kernel {running} again, and not {expected}"
+    if pending and (others := pending.model_copy(update={"kernels": None})):
+        yield f"{targets} was rebooted for {others.describe()}"

@@ -44,6 +44,7 @@ from blackstart.model.results import (
 from blackstart.model.results.dhcp_results import DhcpServerResult
 from blackstart.model.results.monitor_results import AlertingResult, MonitoringComparison
 from blackstart.model.results.multi_drill import MultiDrillResult
+from blackstart.model.results.pending_reboot import PendingReboot
 from blackstart.model.results.reasons import EngineVerdictReason
 from blackstart.model.results.verdict import Judgement, Verdict, worst
 from blackstart.model.results.workloads import WorkloadResult
@@ -150,6 +151,7 @@ class DrillSummary(SummaryRecord):
         monitors: What the owner's monitoring showed, and whether it raised an alert.
         workloads: The lost writes and failed requests of each workload and canary.
         reboot: How long a rebooted node took to shut down and to boot.
+        pending_reboot: The updates that awaited the drill's reboot, with ``--if-reboot-pending``.
         dhcp: The lease time, the renewals and the warnings of each declared DHCP server.
         slowness: The factor by which the scenario's budget was scaled.
         scaled_inventory: Whether the inventory's limits were scaled by that factor too.
@@ -206,6 +208,7 @@ class DrillSummary(SummaryRecord):
     workloads: tuple[WorkloadResult, ...] = Field(default=(), exclude_if=not_)
     dhcp: tuple[DhcpServerResult, ...] = Field(default=(), exclude_if=not_)
     reboot: RebootTimes | None = Field(default=None, exclude_if=not_)
+    pending_reboot: PendingReboot | None = Field(default=None, exclude_if=not_)
     slowness: float = Field(default=1.0, exclude_if=lambda factor: factor == 1)
     scaled_inventory: bool = Field(default=False, exclude_if=not_)
     format: int = Field(default=1, exclude_if=lambda number: number == 1)
@@ -354,6 +357,7 @@ def verbatim_summary(recorded: RecordedDrill) -> DrillSummary:
         workloads=recorded.first_entry_data(workloads.STEP).get("workloads", ()),
         dhcp=recorded.first_entry_data(dhcp_results.STEP).get("servers", ()),
         reboot=_validate_or_none(RebootTimes, recorded.first_entry_data(reboot_times.STEP)),
+        pending_reboot=begin.data.get("pending_reboot"),
         site=recorded.site,
         targets=tuple(begin.data["targets"]),
         fault=begin.data["fault"],

@@ -39,6 +39,7 @@ from blackstart.reports.drill.key_points import (
     describe_inside_limits,
     describe_late_block,
     describe_still_down,
+    describe_updates,
     follow_up_times,
     recovery_s,
     setup_warnings,
@@ -138,6 +139,9 @@ def _detail_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[La
             "duration", f"{fault} lasted {format_duration(lasted_s)}", brief=True
         )
     yield from _effect_lines(summary)
+    yield from (
+        LabelledOutputLine("update", text, brief=True) for text in describe_updates(summary)
+    )
     follow_ups = follow_up_times(recorded, summary)
     yield from (LabelledOutputLine("follow-up", text, brief=True) for text in follow_ups)
     if recorded.restarted_by_undo:

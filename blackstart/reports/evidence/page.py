@@ -16,7 +16,12 @@ from blackstart.predict.forecast import report as forecast
 from blackstart.reports.drill import question_table, service_times, timeline_table
 from blackstart.reports.drill.annotations import add_annotations
 from blackstart.reports.drill.directory import RecordedDrill, service_logs
-from blackstart.reports.drill.key_points import describe_gaps, key_points_of, remarks_on_test
+from blackstart.reports.drill.key_points import (
+    describe_gaps,
+    describe_updates,
+    key_points_of,
+    remarks_on_test,
+)
 from blackstart.reports.drill.previous_times import hold_note
 from blackstart.reports.drill.questions import rows_of_drill
 from blackstart.reports.drill.recovery_times import GuestRecovery
@@ -165,6 +170,7 @@ def _scope_rows(recorded: RecordedDrill, summary: DrillSummary, standing: str) -
     if summary.test_id:
         yield "test", summary.test_id
     yield "fault", f"{summary.fault} of {', '.join(summary.targets)}"
+    yield from (("update", text) for text in describe_updates(summary))
     if summary.strength.qualifies_result:
         yield "strength", summary.formatted_strength
     if summary.strength.untested:

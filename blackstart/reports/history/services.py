@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from blackstart.model.results.finding import (
-    CAME_BACK,
+    LOSS_CHECKS,
     SERVICE_ANSWERS,
     Finding,
     FindingOrigin,
@@ -71,7 +71,7 @@ def service_rows(
         it.key[1:] for it in site.book.open_findings if it.details.vanished and it.details.running
     }
     for it in site.blockers:
-        if it.target == host and (it.check == CAME_BACK or it.key in vanished):
+        if it.target == host and (it.check in LOSS_CHECKS or it.key in vanished):
             # A port or an answer needs no row of its own beside that of its service.
             has_row = any(name in it.affected for name in site.services.get(host, {}))
             rows |= {
@@ -93,7 +93,7 @@ def _finding_row(
     at = site.book.verified
     findings = [finding for finding in problems if name in finding.affected]
     if blockers := [finding for finding in findings if finding in site.blockers]:
-        is_now = any(finding.check == CAME_BACK for finding in blockers)
+        is_now = any(finding.check in LOSS_CHECKS for finding in blockers)
         return ServiceStatusRow(
             name, Verdict.FAIL, "broken now" if is_now else "may not come back", at
         )

@@ -10,6 +10,7 @@ from blackstart.model.results.finding import (
     CAME_BACK,
     OPEN_FAULT,
     SERVICE_ANSWERS,
+    SURVIVE_UPDATES,
     Finding,
     FindingOrigin,
     GoNoGoDecision,
@@ -40,6 +41,7 @@ MAX_NAMES = 3
 OUTAGES = {
     OPEN_FAULT: "A fault on {} has not been reverted",
     CAME_BACK: "{} did not fully come back from a reboot",
+    SURVIVE_UPDATES: "An update has broken a service on {}",
     SERVICE_ANSWERS: "{} is down",
 }
 FAIL, UNPROVEN, PASS = WORST_FIRST

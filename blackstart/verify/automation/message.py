@@ -18,6 +18,7 @@ from blackstart.reports.drill.key_points import (
     MOST,
     describe_inside_limits,
     describe_still_down,
+    describe_updates,
     explain_verdict,
     setup_warnings,
 )
@@ -96,7 +97,8 @@ def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
     if summary.several is not None and summary.verdict is Verdict.PASS:
         return str(summary.several)
     if summary.refused:
-        return f"refused, so {describe_no_change(has_user_code=summary.user_code)}"
+        waiting = "; an update is waiting" * bool(summary.pending_reboot)
+        return f"refused, so {describe_no_change(has_user_code=summary.user_code)}{waiting}"
     guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
     if guests and summary.verdict is Verdict.PASS:
         return f"restored and tested {', '.join(guests)}"
@@ -117,6 +119,7 @@ def _describe_drill(
     )
     if summary.several is not None and summary.verdict is not Verdict.PASS:
         yield f"  {summary.several}"
+    yield from (f"  {text}" for text in describe_updates(summary))
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
     for down in recorded.still_down:

@@ -17,6 +17,7 @@ from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, JournalError, Unproven, UsageError
+from blackstart.model.results.pending_reboot import IF_REBOOT_PENDING
 from blackstart.model.results.verdict import Verdict, worst
 from blackstart.model.site.inventory import Inventory, Notify
 from blackstart.model.values.durations import format_duration
@@ -25,8 +26,10 @@ from blackstart.reports.history.record import history
 from blackstart.runtime import directories
 from blackstart.runtime.redaction import without_log_lines
 lazy from blackstart.drivers.notify import ping_monitors, send, service_name
+lazy from blackstart.reports.drill.summary import summary_of
 lazy from blackstart.reports.findings.table import truncate_lines
 lazy from blackstart.reports.findings.update import save_findings
+lazy from blackstart.reports.history.pending_reboots import is_refusal_known
 lazy from blackstart.secrets import resolve
 lazy from blackstart.verify.automation import systemd
 lazy from blackstart.verify.automation.consent_expiry import find_ending_consents
@@ -75,7 +78,17 @@ def notifying_about_drills(
         yield exit_codes.append
     finally:
         exit_code, schedule = next(iter(exit_codes), None), _option(pytest_args, "--of-schedule")
-        notify_about_drills(inventory, drills, before, exit_code, left_out, schedule=schedule)
+        if is_idle_run(pytest_args, exit_code, list_journal_files(drills) - before):
+            send_with_heartbeat(inventory, None)
+        else:
+            notify_about_drills(inventory, drills, before, exit_code, left_out, schedule=schedule)
+
+
+def is_idle_run(
+    pytest_args: Sequence[str], exit_code: int | None, new_journals: Collection[Path]
+) -> bool:
+    """Return whether a run had no drill because no update awaited a reboot."""
+    return IF_REBOOT_PENDING in pytest_args and exit_code == 0 and not new_journals
 
 
 def notify_about_drills(  # noqa: PLR0913
@@ -97,6 +110,9 @@ def notify_about_drills(  # noqa: PLR0913
         return
     recorded = tuple(read_site_drills(journal_files, inventory.site))
     summary = _summarize_drills(inventory, drills, recorded, schedule)
+    if len(recorded) == 1 and is_refusal_known(summary_of(recorded[0]), drills):
+        send_with_heartbeat(inventory, None)
+        return
     if summary.verdict is Verdict.PASS and exit_code == Verdict.FAIL.exit_code:
         headline = "the drills passed, but a test or fixture without a drill failed"
         lines = summary.body.splitlines()
@@ -213,12 +229,12 @@ def find_destination_errors(inventory: Inventory) -> Iterator[str]:
 
 
 def send_with_heartbeat(
-    inventory: Inventory, notification: Notification
+    inventory: Inventory, notification: Notification | None
 ) -> tuple[NotificationResult, ...]:
-    """Send a message to all destinations, then the heartbeat. Errors are printed, never raised."""
+    """Send a message, if any, and then the heartbeat. Errors are printed, never raised."""
     if inventory.notify is None:
         return ()
-    deliveries = send_message(inventory.notify.to, notification)
+    deliveries = send_message(inventory.notify.to, notification) if notification else {}
     return (*deliveries.values(), *send_heartbeat(inventory.notify.alive))
 
 

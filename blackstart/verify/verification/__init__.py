@@ -6,6 +6,8 @@ The entry points are ``run.run_verify`` and ``status.read_site_status``.
 - ``observe``, ``services``: read the hosts' states, and ask the declared services.
 - ``reboots``, ``previous_boot``, ``stored_states``: judge a reboot against the state kept before
   it.
+- ``current_boot``, ``state_files``: a host's boot ID and its file.
+- ``updates``: judge each new image or package.
 - ``maintenance``: ``--before`` and ``--after`` a reboot or cold start.
 - ``outage``: the root cause while guests wait for quorum, and names that do not resolve.
 - ``monitors``: the owner's monitoring, before and after an operation.

@@ -18,7 +18,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.runtime.permissions import private_directory, write_private
-from blackstart.verify.verification.stored_states import memory_file
+from blackstart.verify.verification.state_files import memory_file
 
 
 class ContainerHistory(Record):

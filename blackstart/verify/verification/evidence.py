@@ -12,6 +12,7 @@ from blackstart.model.results import monitor_results
 from blackstart.model.results.applicability import DUE_CHECKS
 from blackstart.model.results.finding import (
     CAME_BACK,
+    LOSS_CHECKS,
     SERVICE_ANSWERS,
     Finding,
     FindingImpact,
@@ -194,7 +195,7 @@ class _EvidenceEvaluator:
         state = self.evidence.states.get(key[1])
         failed, running = result.details.results, running_items(state) if state else set()
         named = {name for finding in failed for name in finding.affected}
-        is_forecast = key[0] != CAME_BACK and result.severity is Severity.CRITICAL
+        is_forecast = key[0] not in LOSS_CHECKS and result.severity is Severity.CRITICAL
         update: dict[str, object] = {"known": self._known_parts(key, failed, earlier)}
         update["declared_in"] = declaring_section(self.inventory, key[1]) if failed else ""
         missing = self._missing_items(earlier) if earlier else []

@@ -23,8 +23,9 @@ from blackstart.verify.verification.open_failures import RECORD_IS_READABLE
 from blackstart.verify.verification.record import HOST_FINDINGS, SiteStateStore
 from blackstart.verify.verification.results import log_verification, save_site_result
 from blackstart.verify.verification.run import is_of_one_run
+from blackstart.verify.verification.state_files import memory_file
 from blackstart.verify.verification.status import result_file
-from blackstart.verify.verification.stored_states import memory_file, read_memory
+from blackstart.verify.verification.stored_states import read_memory
 
 
 class _HostResult(NamedTuple):

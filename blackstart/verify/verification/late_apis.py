@@ -15,8 +15,8 @@ from blackstart.model.values.durations import format_time_left
 from blackstart.observe.hoststate.reading.host_reader import READ_S
 from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
 from blackstart.pace import paced
+from blackstart.verify.verification.current_boot import CurrentBoot, read_boot
 from blackstart.verify.verification.observation import HostObservationRequest
-from blackstart.verify.verification.previous_boot import CurrentBoot, read_boot
 from blackstart.verify.verification.reboots import startup_s
 
 POLL_S = 3.0

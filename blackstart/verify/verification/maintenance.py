@@ -13,6 +13,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.durations import format_duration
 from blackstart.observe.hoststate.changes import join_first_names
+from blackstart.verify.verification.current_boot import read_boot
 from blackstart.verify.verification.lockouts import (
     describe_refusal,
     is_lockout_final,
@@ -20,7 +21,6 @@ from blackstart.verify.verification.lockouts import (
 )
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.observation import HostObservations, came_back_finding
-from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.stored_states import PlannedReboot, StoredHostRecord
 
 POLL_S = 5.0

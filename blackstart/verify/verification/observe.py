@@ -21,6 +21,7 @@ from blackstart.observe.hoststate.waiting.waiter import LoginLost, longest_wait_
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.reports.findings.tracked_finding import TrackedFinding
+from blackstart.verify.verification.current_boot import read_boot
 from blackstart.verify.verification.lockouts import is_lockout_predicted, lockout_finding
 from blackstart.verify.verification.monitors import with_monitors
 from blackstart.verify.verification.neighbours import NeighbourHosts, without_repeated_losses
@@ -30,7 +31,6 @@ from blackstart.verify.verification.observation import (
     HostObservations,
     came_back_finding,
 )
-from blackstart.verify.verification.previous_boot import read_boot
 from blackstart.verify.verification.reboots import HostObserver, startup_s
 from blackstart.verify.verification.rereading import read_items
 from blackstart.verify.verification.services import service_findings, services_to_ask
@@ -38,7 +38,7 @@ from blackstart.verify.verification.services import service_findings, services_t
 
 def observation_timeout_s(inventory: Inventory) -> float:
     """Return the timeout for observing one batch of hosts."""
-    return 2 * longest_wait_s(inventory) + 2 * READ_S
+    return 3 * longest_wait_s(inventory) + 2 * READ_S
 
 
 def read_states(site: SiteDrivers, *, as_baselines: bool = False) -> dict[str, HostState]:
@@ -96,6 +96,7 @@ def observe_site(
             peers=peers,
             run_began=request.began,
             is_planned=host in request.planned,
+            drill_losses=[finding.item for finding in request.expected],
         )
         for host, reader in (site.state_readers or {}).items()
         if host in hosts

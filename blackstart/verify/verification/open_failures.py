@@ -12,7 +12,14 @@ from blackstart.errors import UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.hosts.races import RACES
 from blackstart.model.results.applicability import apply_not_applicable
-from blackstart.model.results.finding import CAME_BACK, OPEN_FAULT, Finding, FindingImpact, Severity
+from blackstart.model.results.finding import (
+    CAME_BACK,
+    LOSS_CHECKS,
+    OPEN_FAULT,
+    Finding,
+    FindingImpact,
+    Severity,
+)
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.tracked_finding import (
@@ -44,8 +51,8 @@ def with_open_failures(
     ``hosts`` are the arguments of ``verify`` for hosts without an inventory.
     """
     still_open = tuple(still_open)
-    # The record's copy of a reboot's loss is shown, because that has the command to close it.
-    losses = {finding.key[1:] for finding in still_open if finding.claim == CAME_BACK}
+    # The record's copy of a loss is shown, because that has the command to close it.
+    losses = {finding.key[1:] for finding in still_open if finding.claim in LOSS_CHECKS}
     current = [
         finding
         for finding in findings
@@ -96,7 +103,7 @@ def next_steps(
     close = blackstart_command(f"findings close {ids}")
     if hosts:
         close = f"{program_command()} findings close {ids} --host {shlex.quote(item.target)}"
-    if item.claim == CAME_BACK or item.details.vanished:
+    if item.claim in LOSS_CHECKS or item.details.vanished:
         what = "all losses of this host are" if losses else "this is"
         is_old = now - item.since > timedelta(hours=1)  # a finding has the time of its run's start
         age = f"open since {format_age(item.since, now)}; " if is_old else ""

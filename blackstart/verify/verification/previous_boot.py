@@ -37,16 +37,6 @@ _SH = sections.ShellScriptFile(__file__)
 
 
 @dataclass(frozen=True, slots=True)
-class CurrentBoot:
-    """A host's current boot. ``at`` is on this computer's clock."""
-
-    id: str
-    at: datetime
-    is_root: bool = True
-    is_stopping: bool = False
-
-
-@dataclass(frozen=True, slots=True)
 class PreviousBoot:
     """Whether the previous boot ended cleanly, and what the owner has stopped or removed.
 
@@ -102,16 +92,6 @@ def _run(runner: CommandRunner, host: str, **scripts: str) -> dict[str, tuple[st
     timeout_s = sections.max_duration_s(wanted) + sections.LOGIN_S
     answers = sections.run(runner, host, wanted, timeout_s=timeout_s)
     return {name: output.lines if output.error is None else () for name, output in answers.items()}
-
-
-def read_boot(runner: CommandRunner, host: str) -> CurrentBoot:
-    """Read a host's boot id and age. Raises ``DriverError``."""
-    try:
-        boot, age_s, user, *state = _run(runner, host, boot=_SH("boot"))["boot"]
-        at = datetime.now(UTC) - timedelta(seconds=int(age_s))
-    except ValueError, OverflowError:
-        raise DriverError(f"{host}: its boot id cannot be read") from None
-    return CurrentBoot(boot, at, user == "0", state == ["stopping"])
 
 
 def read_change_times(runner: CommandRunner, host: str) -> dict[str, datetime] | None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
+from functools import cached_property, partial
 from math import inf
 
 from blackstart.drills.safety import journal
@@ -40,13 +40,12 @@ from blackstart.runtime.directories import DRILLS, site_path
 from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops
 from blackstart.verify.verification.boot_summary import judge_boot, started_late
+from blackstart.verify.verification.current_boot import CurrentBoot, read_boot
 from blackstart.verify.verification.losses import CONFIRM_AFTER, UNREAD_FOR
 from blackstart.verify.verification.moved_guests import with_departed_guests
 from blackstart.verify.verification.observation import HostObservation, came_back_finding
 from blackstart.verify.verification.previous_boot import (
-    CurrentBoot,
     PreviousBoot,
-    read_boot,
     read_change_times,
     read_previous_boot,
 )
@@ -58,6 +57,7 @@ from blackstart.verify.verification.stored_states import (
     PreRebootBaseline,
     StoredHostRecord,
 )
+from blackstart.verify.verification.updates import UpdateJudge
 
 STARTUP_S = paced(120.0)
 """How long after a boot a plain run waits for services; ``--after`` waits for the whole budget."""
@@ -189,6 +189,11 @@ class _ComparisonResults:
         return any(finding.check == CAME_BACK for finding in self.findings.values())
 
     @property
+    def is_starting(self) -> bool:
+        """Return whether a reboot could not be judged yet."""
+        return not all(baseline.is_judged for baseline in self.open_baselines)
+
+    @property
     def has_open_loss(self) -> bool:
         """Return whether one of the host's own reboots has lost something that is still missing."""
         return any(baseline.missing and not baseline.beside for baseline in self.open_baselines)
@@ -196,7 +201,7 @@ class _ComparisonResults:
 
 @dataclass
 class HostObserver:
-    """Reads one host in one run, and judges its reboots.
+    """Reads one host in one run, and judges its reboots and updates.
 
     Attributes:
         is_awaited: Whether this run is the ``--after`` of the host's reboot.
@@ -204,6 +209,7 @@ class HostObserver:
         accepted: The paths of the losses that the owner accepts in this run.
         run_began: The time under which the present state is stored.
         is_planned: Whether this run is the ``--before`` of the host's reboot.
+        drill_losses: The paths of what the open findings of drills have lost.
     """
 
     inventory: Inventory
@@ -215,6 +221,7 @@ class HostObserver:
     peers: Mapping[str, str] = field(default_factory=dict)
     run_began: datetime | None = None
     is_planned: bool = False
+    drill_losses: Collection[str] = ()
 
     @cached_property
     def boot(self) -> CurrentBoot:
@@ -245,6 +252,8 @@ class HostObserver:
         if unrecovered and not results.has_recovery_finding:
             results.add([came_back_finding(self.reader.host, Verdict.PASS)])
 
+        if not (_is_in_transition(state) or results.is_starting):
+            record, state = self._judge_updates(record, state, results)
         updated = self._with_latest_state(record, state, read_at).model_copy(
             update={"good": tuple(results.open_baselines), "boot": results.boot, "at": read_at}
         )
@@ -259,6 +268,17 @@ class HostObserver:
             lost_subjects=tuple(results.lost_subjects),
             changed_at=read_change_times(self.reader.runner, self.reader.host),
         )
+
+    def _judge_updates(
+        self, record: StoredHostRecord, state: HostState, results: _ComparisonResults
+    ) -> tuple[StoredHostRecord, HostState]:
+        """Add the losses of updates. Return the record, and the state after any wait for those."""
+        of_reboots = (finding.path or "" for finding in results.findings.values())
+        reported = {*of_reboots, *self.drill_losses}
+        judge = UpdateJudge(self.inventory, self.reader, self.report, self.accepted, reported)
+        baselines = judge.judge(record.updates, state, partial(self._read_state, record.latest))
+        results.add(judge.findings)
+        return record.model_copy(update={"updates": baselines}), baselines[-1].state
 
     def _with_latest_state(
         self, record: StoredHostRecord, state: HostState, read_at: datetime
@@ -440,10 +460,16 @@ def _names_in_checks(
     return (container_names.get(problem.subject, problem.subject) for problem in problems)
 
 
+def _is_in_transition(state: HostState) -> bool:
+    """Return whether a state was read during a boot or a shutdown."""
+    if (units := state.units.value) is None:
+        return False
+    return units.state == "stopping" or (units.booting and units.age_s < LONGEST_BOOT_S)
+
+
 def _is_usable_baseline(state: HostState, latest: HostStateSnapshot | None) -> bool:
     """Return false during a boot or shutdown, or if a recently readable topic is unreadable."""
-    units = state.units.value
-    if units and (units.state == "stopping" or (units.booting and units.age_s < LONGEST_BOOT_S)):
+    if _is_in_transition(state):
         return False
     if latest is None or datetime.now(UTC) - latest.at > UNREAD_FOR:
         return True

@@ -20,7 +20,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.stored import UnusableFile
 from blackstart.model.outages.subjects import hosts_with_login
-from blackstart.model.results.finding import CAME_BACK, Finding
+from blackstart.model.results.finding import CAME_BACK, LOSS_CHECKS, SURVIVE_UPDATES, Finding
 from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.diagnosing.boot_causes import failed_checks_of
@@ -42,10 +42,9 @@ from blackstart.verify.verification.evidence import VerifyEvidence, apply_eviden
 from blackstart.verify.verification.losses import path_of_key
 from blackstart.verify.verification.observation import DrillRegressionStatus
 from blackstart.verify.verification.rereading import of_real_drills, read_items
+from blackstart.verify.verification.state_files import memory_file, named_hosts_directory
 from blackstart.verify.verification.stored_states import (
     StoredHostRecord,
-    memory_file,
-    named_hosts_directory,
     read_memory,
     update_memory,
 )
@@ -154,7 +153,15 @@ class SiteStateStore:
 
     def closed_paths(self, memories: Mapping[str, StoredHostRecord]) -> list[str]:
         """Return the single losses that the owner has closed, and that are still remembered."""
-        return [
+        of_updates = (
+            loss.item
+            for host, memory in memories.items()
+            for baseline in memory.updates
+            if baseline.failed
+            for loss in self._losses(host, SURVIVE_UPDATES)
+            if loss.closed_by == OWNER and loss.seen >= baseline.at
+        )
+        of_reboots = (
             loss.item
             for host, memory in memories.items()
             for good in memory.good
@@ -162,7 +169,8 @@ class SiteStateStore:
             for loss in self._losses(host)
             if loss.closed_by == OWNER and loss.seen >= good.judged_at
             if loss.item in (path_of_key(host, key) for key in good.missing)
-        ]
+        )
+        return [*of_reboots, *of_updates]
 
     def _all_losses_closed_at(self, host: str) -> datetime | None:
         """Return when the owner closed the last open loss of a host."""
@@ -170,10 +178,10 @@ class SiteStateStore:
         last = max(losses, key=lambda loss: (loss.closed is None, loss.seen), default=None)
         return last.closed if last and last.closed_by == OWNER else None
 
-    def _losses(self, host: str) -> list[TrackedFinding]:
+    def _losses(self, host: str, check: str = CAME_BACK) -> list[TrackedFinding]:
         with suppress(UsageError, OSError):  # ``add`` reports it
             findings = read(self._findings_file(host)).findings
-            return [own for own in findings if own.key == (VERIFY, CAME_BACK, host)]
+            return [own for own in findings if own.key == (VERIFY, check, host)]
         return []
 
     def add(
@@ -218,14 +226,14 @@ class SiteStateStore:
         ]
 
     def _split(self, evidence: VerifyEvidence) -> Iterator[tuple[Path, VerifyEvidence]]:
-        """Yield each file with its part of a run. Without an inventory, only boots are tracked."""
+        """Yield each file with its part of a run. Without an inventory, only losses are tracked."""
         if not self.hosts:
             yield self._findings_file(""), evidence
             return
         for host in hosts_with_login(self.inventory):
             own = [it for it in evidence.findings if it.target == host]
             of_boots = [
-                it for it in own if it.is_of_twin or it.check in (CAME_BACK, MONITORS_AGREE)
+                it for it in own if it.is_of_twin or it.check in (*LOSS_CHECKS, MONITORS_AGREE)
             ]
             yield self._findings_file(host), replace(evidence, findings=of_boots)
 

@@ -24,6 +24,7 @@ from blackstart.model.results.applicability import apply_not_applicable
 from blackstart.model.results.coverage import ComparisonCoverage
 from blackstart.model.results.finding import (
     CAME_BACK,
+    LOSS_CHECKS,
     Finding,
     FindingOrigin,
     GoNoGoDecision,
@@ -554,7 +555,7 @@ def _without_idle_exceptions(inventory: Inventory, findings: Iterable[Finding]) 
                 )
             }
         )
-        if entry.check == CAME_BACK or FindingOrigin.from_check_name(entry.check) in occasional
+        if entry.check in LOSS_CHECKS or FindingOrigin.from_check_name(entry.check) in occasional
         else entry
         for entry in inventory.not_applicable
     )

@@ -19,18 +19,19 @@ from blackstart.model.results.verify_result import ObservedBoot
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
+from blackstart.observe.hoststate.updates.software import InstalledSoftware
 from blackstart.observe.monitors.baseline import MonitoringBaseline
 from blackstart.reports.findings.store import exclusive_lock
-from blackstart.runtime.directories import VERIFIED, site_path, user_state_directory
 from blackstart.runtime.permissions import private_directory, write_private
 from blackstart.runtime.redaction import without_secrets
+from blackstart.verify.verification.state_files import memory_file, named_hosts_directory
 
 FORMAT = 8
 """Format 3 lacks the drills, 2 also the clusters, and 1 also the neighbours and confirmations.
 
-Format 7 lacks the branches of pools and the contested addresses of containers, 6 also their
-ephemeral databases, and 5 also some fields of units and the lost volumes. All these fields have
-defaults. Up to format 4, fixes are only text, and may be withdrawn.
+Format 7 lacks the baselines of updates, the branches of pools and the contested addresses of
+containers, 6 also their ephemeral databases, and 5 also some fields of units and the lost volumes.
+All these fields have defaults. Up to format 4, fixes are only text, and may be withdrawn.
 """
 PLAN_LASTS = timedelta(days=1)
 
@@ -98,6 +99,23 @@ class PreRebootBaseline(Record):
         return self.model_copy(update={"confirm_at": None, "returned": ()})
 
 
+class UpdateBaseline(Record):
+    """The last state in which services worked, with the software that they ran then.
+
+    Attributes:
+        services: The services for which it is kept; empty for the newest, which serves all others.
+        failed: Those of them that an update has broken.
+        judged: The updates since then for which a run has already waited.
+    """
+
+    at: AwareDatetime
+    state: HostState
+    software: InstalledSoftware
+    services: tuple[str, ...] = ()
+    failed: tuple[str, ...] = ()
+    judged: tuple[str, ...] = ()
+
+
 class PlannedReboot(Record):
     """The time and the boot in which ``--before reboot:HOST`` or ``cold-start`` last ran."""
 
@@ -145,6 +163,7 @@ class StoredHostRecord(Record):
 
     Attributes:
         good: The baselines of its reboots that are still open, oldest first.
+        updates: The baselines of its updates, oldest first. A drill does not replace them.
         boot: Its last judged reboot.
         twin: The verdict on its last twin.
         services: Since when each has been seen running.
@@ -157,6 +176,7 @@ class StoredHostRecord(Record):
     at: AwareDatetime | None = None
     latest: HostStateSnapshot | None = None
     good: tuple[PreRebootBaseline, ...] = ()
+    updates: tuple[UpdateBaseline, ...] = ()
     boot: ObservedBoot | None = None
     twin: BootTest | None = None
     planned: PlannedReboot | None = None
@@ -183,20 +203,6 @@ class StoredHostRecord(Record):
         older = (item.without_confirmation() for item in self.good if not item.is_recovered)
         baselines = (*older, PreRebootBaseline(snapshot=self.latest))
         return self.model_copy(update={"latest": None, "pinned": None, "good": baselines})
-
-
-def named_hosts_directory() -> Path:
-    """Return the directory with a folder for each host that was verified without an inventory."""
-    return user_state_directory() / "hosts"
-
-
-def memory_file(inventory: Inventory, host: str, *, named: bool = False) -> Path:
-    """Return the file of a host of a site, or of one that was ``named`` on the command line."""
-    if not named:
-        return site_path(VERIFIED) / "states" / inventory.site / f"{host}.json"
-    address = (inventory.nodes.get(host) or inventory.guests[host]).address
-    login = inventory.ssh_of(host)
-    return named_hosts_directory() / f"{host}@{address}:{login.port if login else 22}/state.json"
 
 
 def find_named_record(address: str, port: int) -> StoredHostRecord | None:

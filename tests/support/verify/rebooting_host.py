@@ -7,7 +7,8 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.current_boot import CurrentBoot
+from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.reboots import HostObserver
 from blackstart.verify.verification.stored_states import HostStateSnapshot, StoredHostRecord
 from tests.support.states.host_states import state

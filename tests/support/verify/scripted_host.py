@@ -25,6 +25,7 @@ from blackstart.model.site.census import UndeclaredSiteWorkloads
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import HostState, OsVersion, SystemdState, SystemdUnit
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
+from blackstart.observe.hoststate.updates.software import InstalledSoftware, PackageDetails
 from blackstart.observe.probes.plan import probes_for
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.predict.forecast.expectation import ExplainedForecast
@@ -33,10 +34,11 @@ from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import publish
 from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.verification.checks import CheckResults
+from blackstart.verify.verification.current_boot import CurrentBoot
 from blackstart.verify.verification.named_hosts import AdHocInventory
 from blackstart.verify.verification.observation import HostObservations
 from blackstart.verify.verification.observe import observe_site
-from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.request import TwinResults
 from tests.support.reports.drill_directory import Story, make
 
@@ -92,6 +94,8 @@ class Home:
     boot: CurrentBoot = field(default_factory=lambda: CurrentBoot("0", _now()))
     previous: PreviousBoot = field(default_factory=PreviousBoot)
     more: list = field(default_factory=list)
+    software: InstalledSoftware = field(default_factory=InstalledSoftware)
+    package_details: PackageDetails = field(default_factory=PackageDetails)
     clusters: tuple = ()
     drills: int = 0
     reads: int = 0
@@ -279,6 +283,14 @@ def scripted_home(path, kind=Home):
         ),
         "verify.verification.reboots.read_change_times": lambda _, name: home.host(name).changed_at,
         "verify.verification.reboots.time": VirtualTime(),
+        "verify.verification.updates.time": VirtualTime(),
+        "verify.verification.updates.read_software": lambda _, name: home.host(name).software,
+        "verify.verification.updates.read_previous_boot": lambda _, name, *__: (
+            home.host(name).previous
+        ),
+        "observe.hoststate.updates.changes.read_package_details": lambda _, name, __: (
+            home.host(name).package_details
+        ),
         "observe.hoststate.diagnosing.boot_causes.read_logs": lambda *_: {},
         "observe.hoststate.reading.host_reader.HostStateReader._read": lambda reader, *_: (
             home.read_state(reader.host)

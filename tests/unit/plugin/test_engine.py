@@ -20,7 +20,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_record
 from blackstart.observe.collect.snapshots import ALL, FACTS, HOSTS, take_snapshots
 from blackstart.plugin import census, engine, fact_fixtures
-from blackstart.verify.verification.previous_boot import read_boot
+from blackstart.verify.verification.current_boot import read_boot
 from tests.support.servers import sshd
 from tests.support.servers.dask_cluster import BOUND_S, Cluster, until
 

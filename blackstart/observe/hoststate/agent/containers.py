@@ -65,6 +65,7 @@ class ContainerRecord(TypedDict):
     devices: Sequence[str]
     fixed_addresses: Sequence[str]
     contested_addresses: Sequence[str]
+    image_id: str
     starts_as_root: bool
     created: str
     anonymous_volumes: Sequence[str]
@@ -236,6 +237,7 @@ def _describe(document: Mapping[str, Any], engine: str) -> ContainerRecord:
         "id": document["Id"],
         "name": document["Name"].lstrip("/"),
         "image": document["Config"].get("Image") or "",
+        "image_id": document.get("Image", "").rpartition(":")[2][:12],
         "pid": document["State"]["Pid"],
         "published": {
             port: [(bind.get("HostIp") or "0.0.0.0", int(bind["HostPort"])) for bind in bindings]  # noqa: S104

@@ -86,6 +86,7 @@ def _read_containers(services: RunningServices) -> Json:
             "fixed_addresses": container["fixed_addresses"],
             "contested_addresses": container["contested_addresses"],
             "id": container["id"][:12],
+            "image_id": container["image_id"],
         }
         for key, container in services.containers.items()
     }

@@ -63,6 +63,7 @@ def pod_containers(
                 "devices": [],
                 "fixed_addresses": [],
                 "contested_addresses": (),
+                "image_id": "",
                 "starts_as_root": True,
                 "created": "",
                 "anonymous_volumes": [],

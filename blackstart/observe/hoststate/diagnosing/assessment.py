@@ -306,6 +306,7 @@ class RecoveryAssessment:
             coverage=self.coverage,
             rows=tuple(rows),
             uncompared=self.uncompared,
+            kernels=self.changes.kernel,
         )
 
     def _row(

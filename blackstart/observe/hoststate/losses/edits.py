@@ -59,7 +59,7 @@ def _suspected_files(
     owner = chain[-1] if chain else owner_of(problem)
     # The files of cron are those of all jobs, and nothing shows which job a program belongs to.
     is_of_job = owner.startswith("cron") and problem.part != "units"
-    files = [] if problem.part == "killed" or is_of_job else _edited_files(owner, before)
+    files = [] if problem.part == "killed" or is_of_job else edited_files(owner, before)
     if (problem.part, problem.kind) == ("behaviour", "groups"):
         files = [path for path in before.edited.value or () if path == "/etc/group"] or files
     rebooted = after is not None and HostStateChangesBuilder(before, after).rebooted
@@ -82,14 +82,14 @@ def _has_kept_running(owner: str, before: HostState, after: HostState) -> bool:
     return was is not None and now is not None and now.is_same_run(was)
 
 
-def _edited_files(owner: str, before: HostState) -> list[str]:
-    """Return a unit's files in /etc that changed during the boot before the fault."""
+def edited_files(owner: str, state: HostState) -> list[str]:
+    """Return a unit's files in /etc that have changed during a state's boot."""
     stem = re.escape(file_stem(owner)) if "." in owner and " " not in owner else "(?!)"
     stem = "fstab" if owner.endswith(".mount") else stem
-    directories = (before.directories.value or {}).values()
+    directories = (state.directories.value or {}).values()
     named = {directory.path for directory in directories if directory.owner == owner}
     pattern = re.compile(rf"/etc/({_UNIT_DIRECTORIES}/)?{stem}\b")
-    return [path for path in before.edited.value or () if pattern.match(path) or path in named]
+    return [path for path in state.edited.value or () if pattern.match(path) or path in named]
 
 
 def _edited_boot_settings(

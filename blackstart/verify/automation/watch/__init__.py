@@ -4,7 +4,7 @@ The entry point is ``run.run_watch``, which ``blackstart watch run`` calls once 
 
 - ``timing``, ``timer``: when runs are due, and the systemd units that start them.
 - ``fingerprint``: each host's kernel, packages and /etc, and how they changed.
-- ``reboots``: whether a host has rebooted since the last run.
+- ``reboots``: the poll that notices a reboot between two runs.
 - ``twins``: which hosts need a twin tonight.
 - ``schedules``: which scheduled drills would be refused.
 - ``verifying``: the ``verify`` subprocess.

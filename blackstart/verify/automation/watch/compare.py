@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import date
 
 from blackstart.model.hosts.races import RACES
-from blackstart.model.results.finding import CAME_BACK, Finding, Severity
+from blackstart.model.results.finding import LOSS_CHECKS, Finding, Severity
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Acceptance
 from blackstart.model.values.measurements import mask_measurements
@@ -101,7 +101,7 @@ def _signature(finding: Finding) -> tuple[str, ...]:
     for an unproven result varies from run to run (timed out, refused) and is ignored.
     """
     text = mask_measurements(finding.problem) if finding.verdict is Verdict.FAIL else ""
-    if finding.check in (CAME_BACK, RACES) and finding.items:  # its text has the latest details
+    if finding.check in (*LOSS_CHECKS, RACES) and finding.items:  # its text has the latest details
         text = " ".join(finding.items)
     return *finding.key, finding.verdict, finding.severity, text
 

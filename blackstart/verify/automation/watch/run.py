@@ -24,6 +24,7 @@ from blackstart.verify.automation.notify import DRILLS, send_heartbeat, send_mes
 from blackstart.verify.automation.watch import verifying
 from blackstart.verify.automation.watch.compare import compare_findings
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
+from blackstart.verify.automation.watch.reboots import detector_file
 from blackstart.verify.automation.watch.report import (
     WatchRunEvents,
     affects_host,
@@ -102,6 +103,8 @@ def run_watch(options: WatchOptions, read_fingerprints: FingerprintReader) -> Wa
             raise
     assert site is not None
     with lock_state(site):
+        if options.calendar is not None:
+            detector_file(site).unlink(missing_ok=True)
         news = WatchRunEvents()
         before = _read_or_reset_state(site, news)
         if missed := before.describe_missed_run(started):

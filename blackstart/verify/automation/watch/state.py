@@ -12,7 +12,7 @@ from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Notify
 from blackstart.model.values.observed import Record
-from blackstart.runtime.directories import VERIFIED, site_path
+from blackstart.runtime.directories import WATCH, site_path
 from blackstart.verify.automation.watch.fingerprint import HostFingerprint
 lazy from blackstart.runtime.files import locked
 lazy from blackstart.runtime.permissions import private_directory, write_private
@@ -23,7 +23,6 @@ FORMAT = 6
 Format 3 has no ``obstacles``. In format 4, fixes are only text, and may be withdrawn.
 Format 5 lacks some fields of the hosts' states.
 """
-DIRECTORY = VERIFIED.parent / "watch"
 DECISION_WORDS = {Verdict.PASS: "go", Verdict.FAIL: "no-go", Verdict.UNPROVEN: "unproven"}
 
 
@@ -122,7 +121,7 @@ class WatchState(Record):
 
 def state_file(site: str) -> Path:
     """Return the path of a site's state file."""
-    return site_path(DIRECTORY) / f"{site}.json"
+    return site_path(WATCH) / f"{site}.json"
 
 
 def read_state(site: str) -> WatchState | None:
@@ -135,7 +134,7 @@ def read_state(site: str) -> WatchState | None:
 def find_site_of_inventory(inventory_file: Path) -> str | None:
     """Return the site that was last watched with this inventory file, without loading the file."""
     for file in sorted(
-        site_path(DIRECTORY).glob("*.json"), key=lambda it: it.stat().st_mtime, reverse=True
+        site_path(WATCH).glob("*.json"), key=lambda it: it.stat().st_mtime, reverse=True
     ):
         with suppress(UsageError, OSError):
             state = read_state(file.stem)
@@ -146,13 +145,13 @@ def find_site_of_inventory(inventory_file: Path) -> str | None:
 
 def write_state(state: WatchState) -> None:
     """Write a site's state atomically. Raises ``OSError``."""
-    private_directory(site_path(DIRECTORY))
+    private_directory(site_path(WATCH))
     state = state.model_copy(update={"format": FORMAT})
     write_private(state_file(state.site), state.model_dump_json(exclude_none=True) + "\n")
 
 
 def lock_state(site: str) -> AbstractContextManager[int]:
     """Lock a site's state for the block. Raises ``Unproven`` if another run holds the lock."""
-    private_directory(site_path(DIRECTORY))
+    private_directory(site_path(WATCH))
     busy = Unproven(f"the watch of {site} is already running; wait for it to end")
     return locked(state_file(site).with_suffix(".lock"), busy)

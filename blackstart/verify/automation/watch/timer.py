@@ -1,4 +1,4 @@
-"""Create the systemd service and timer that start the nightly watch of a site."""
+"""Create the systemd units that start the nightly watch of a site, and its poll for reboots."""
 
 import os
 from collections.abc import Sequence
@@ -8,6 +8,7 @@ from pathlib import Path
 from blackstart.errors import UsageError
 from blackstart.linux.systemd import escape_specifiers, quote_argument, quote_unit_word
 from blackstart.verify.automation import systemd
+lazy from blackstart.verify.automation.watch.reboots import TIMER_INTERVAL_S
 
 _DIRECTORY_KEY = "WorkingDirectory="
 _INHERITED_VARIABLES = ("BLACKSTART_STATE", "BLACKSTART_SLOWNESS", "BLACKSTART_SUDO")
@@ -18,8 +19,15 @@ def watch_unit(site: str) -> str:
     return f"blackstart-watch@{site}"
 
 
-def format_watch_service(site: str, directory: Path, command: Sequence[str]) -> str:
-    """Return the text of the watch's systemd service file.
+def poll_unit(site: str) -> str:
+    """Return the name of the units that poll a site's hosts for reboots, without a suffix."""
+    return f"blackstart-boots@{site}"
+
+
+def format_watch_service(
+    site: str, directory: Path, command: Sequence[str], *, is_poll: bool = False
+) -> str:
+    """Return the text of a systemd service file of the watch. The nightly run waits for a poll.
 
     The exit codes for NO-GO and UNPROVEN count as success. Otherwise a watch that checks its own
     machine would report its own failed unit the next night. Raises ``UsageError`` for a path with a
@@ -31,11 +39,14 @@ def format_watch_service(site: str, directory: Path, command: Sequence[str]) -> 
             raise UsageError(f"a systemd unit cannot contain the control character in {text!r}")
     environment = "".join(f"Environment={quote_unit_word(variable)}\n" for variable in variables)
     program, *arguments = command
+    job, after = "Nightly verify", f" {poll_unit(site)}.service"
+    if is_poll:
+        job, after = "Poll for reboots", ""
     return f"""\
 # Written by blackstart watch enable. To remove it: blackstart watch disable
 [Unit]
-Description=Nightly verify of the site {site}
-After=network-online.target
+Description={job} of the site {site}
+After=network-online.target{after}
 Wants=network-online.target
 
 [Service]
@@ -46,13 +57,38 @@ SuccessExitStatus=1 3
 """
 
 
-def install_watch_timer(site: str, calendar: str, command: Sequence[str]) -> None:
-    """Install or replace the timer that runs ``command`` in the current directory."""
+def format_poll_timer(site: str) -> str:
+    """Return the text of the timer that repeats the poll, beginning soon after each boot."""
+    return f"""\
+[Unit]
+Description=Timer for the poll for reboots of the site {site}
+
+[Timer]
+OnActiveSec={TIMER_INTERVAL_S}
+OnUnitInactiveSec={TIMER_INTERVAL_S}
+AccuracySec=10
+
+[Install]
+WantedBy=timers.target
+"""
+
+
+def install_watch_timers(
+    site: str, calendar: str, command: Sequence[str], poll_command: Sequence[str]
+) -> None:
+    """Install or replace the timers that run these commands in the current directory."""
+    poll_service = format_watch_service(site, Path.cwd(), poll_command, is_poll=True)
     service = format_watch_service(site, Path.cwd(), command)
     timer = systemd.format_timer(f"Timer for the nightly verify of the site {site}", calendar)
-    if systemd.is_installed(watch_unit(site)):
-        systemd.remove_timer(watch_unit(site))
+    remove_watch_timers(site)
     systemd.install_timer(watch_unit(site), service, timer)
+    systemd.install_timer(poll_unit(site), poll_service, format_poll_timer(site))
+
+
+def remove_watch_timers(site: str) -> None:
+    """Remove those of a site's timers that are installed."""
+    for unit in filter(systemd.is_installed, (poll_unit(site), watch_unit(site))):
+        systemd.remove_timer(unit)
 
 
 def find_site_of_timer(inventory_file: Path) -> str | None:

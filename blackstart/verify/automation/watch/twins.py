@@ -3,13 +3,13 @@
 from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 
-from blackstart.model.hosts.races import RACES
-from blackstart.model.results.finding import Severity
-from blackstart.model.results.verdict import Verdict
-from blackstart.model.site.inventory import Inventory
-from blackstart.reports.findings.store import FindingStore
-from blackstart.verify.automation.watch.fingerprint import HostFingerprint
-from blackstart.verify.automation.watch.state import TwinResult
+lazy from blackstart.model.hosts.races import RACES
+lazy from blackstart.model.results.finding import Severity
+lazy from blackstart.model.results.verdict import Verdict
+lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.reports.findings.store import FindingStore
+lazy from blackstart.verify.automation.watch.fingerprint import HostFingerprint
+lazy from blackstart.verify.automation.watch.state import TwinResult
 
 ALWAYS, WEEKLY, CHANGED = "always", "weekly", "changed"
 POLICIES = (ALWAYS, WEEKLY, CHANGED, f"{WEEKLY},{CHANGED}")

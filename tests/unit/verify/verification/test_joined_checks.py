@@ -13,8 +13,9 @@ from blackstart.observe.hoststate.diagnosing.assessment import assess
 from blackstart.observe.hoststate.losses.logs import best_line
 from blackstart.observe.hoststate.model import DatabaseServer, FailedCheck
 from blackstart.verify.verification.boot_summary import judge_boot
+from blackstart.verify.verification.current_boot import CurrentBoot
 from blackstart.verify.verification.losses import without_repairs
-from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.stored_states import HostStateSnapshot, PreRebootBaseline
 from tests.support.states.host_states import rules, state
 from tests.support.states.subject_cases import unit, units

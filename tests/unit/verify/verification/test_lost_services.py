@@ -12,7 +12,7 @@ from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
 from blackstart.observe.probes.base import ProbeResult
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.practice.simulation.world import SimulatedSiteState
-from blackstart.verify.verification.previous_boot import CurrentBoot
+from blackstart.verify.verification.current_boot import CurrentBoot
 from tests.support.sites.inventories import small_site
 from tests.support.sites.simulated import site_of
 from tests.support.verify.scripted_host import PHOTOS, Home, scripted_home

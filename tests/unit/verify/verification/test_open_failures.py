@@ -35,14 +35,13 @@ from blackstart.verify.verification.record import (
     SiteStateStore,
     findings_file_of_host,
 )
+from blackstart.verify.verification.state_files import memory_file, named_hosts_directory
 from blackstart.verify.verification.status import read_site_status, result_file
 from blackstart.verify.verification.stored_states import (
     NeighbourReboot,
     PlannedReboot,
     PreRebootBaseline,
     StoredHostRecord,
-    memory_file,
-    named_hosts_directory,
     read_memory,
 )
 from tests.support.common.matchers import Ending

@@ -7,6 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
+from blackstart.drivers.time import SystemClock
 from blackstart.errors import Rejected, Unreachable, UsageError
 from blackstart.loader.inventory import load
 from blackstart.model.values.observed import Observed
@@ -14,14 +17,16 @@ from blackstart.observe.hoststate.model import ContainerState
 from blackstart.observe.probes.runner import ProbeRunner
 from blackstart.verify.automation.watch.reboots import (
     MOST_REJECTIONS,
+    MOST_RUNS,
     OTHERS_WITHIN,
     RebootDetector,
+    detector_file,
+    poll_boots,
 )
+from blackstart.verify.automation.watch.run import WatchOptions, run_watch
 from blackstart.verify.verification import maintenance
-from blackstart.verify.verification.previous_boot import (
-    CurrentBoot,
-    PreviousBoot,
-)
+from blackstart.verify.verification.current_boot import CurrentBoot
+from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.stored_states import StoredHostRecord
 from tests.support.verify.rebooting_host import NOW, snapshot
 from tests.support.verify.scripted_host import NGINX, PHOTOS, VirtualTime
@@ -81,6 +86,23 @@ def test_verify_collects_unchanged_host_state_once_per_run_and_never_with_the_no
 def test_verify_does_not_read_host_state_without_root(home):
     home.boot = replace(home.boot, is_root=False)
     assert (home.run("verify").exit_code, home.reads) == (0, 0)
+
+
+def test_polls_share_their_counts_until_the_next_scheduled_run(home):
+    home.watch()
+    home.reboot()
+    polls = [poll_boots(load(home.file)) for _ in range(MOST_RUNS + 1)]
+    assert polls == [True] * MOST_RUNS + [False]
+    run_watch(WatchOptions(home.file, "04:30"), lambda _: {})
+    assert not detector_file("rack").exists()
+
+
+def test_poll_leaves_a_boot_to_the_drill_that_is_running(home):
+    home.watch()
+    home.reboot()
+    with hold_site_lock("rack", "test_node_reboot", SystemClock(), machine_directory()):
+        assert not poll_boots(load(home.file))
+    assert poll_boots(load(home.file))
 
 
 def test_detected_reboot_triggers_verification_until_a_run_has_evaluated_it(home):

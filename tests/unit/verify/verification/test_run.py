@@ -19,8 +19,9 @@ from blackstart.verify.verification.blockers import drill_blockers
 from blackstart.verify.verification.checks import AFTER, BEFORE, CHECKS, VerifyTarget
 from blackstart.verify.verification.request import TwinResults, VerifyRequest
 from blackstart.verify.verification.run import run_verify, save_result
+from blackstart.verify.verification.state_files import memory_file
 from blackstart.verify.verification.status import read_site_status, result_file
-from blackstart.verify.verification.stored_states import memory_file, read_memory
+from blackstart.verify.verification.stored_states import read_memory
 from tests.support.common.matchers import Ending
 from tests.support.states.startup_states import client
 from tests.support.verify.scripted_host import SITE, finding

@@ -25,7 +25,8 @@ from blackstart.observe.hoststate.waiting.waiter import LoginLost
 from blackstart.predict.upgrades.collect_states import _read_after_upgrade
 from blackstart.predict.upgrades.comparison import comparison_findings
 from blackstart.verify.verification import reboots
-from blackstart.verify.verification.previous_boot import CurrentBoot, PreviousBoot
+from blackstart.verify.verification.current_boot import CurrentBoot
+from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.stored_states import HostStateSnapshot, StoredHostRecord
 from tests.support.copies.scripted_twin import (
     ScriptedTwin,
