@@ -26,7 +26,7 @@ from blackstart.cli.site import (
     require_site,
 )
 from blackstart.cli.verify_hosts import read_named
-from blackstart.cli.verify_reboot import await_reboot, read_when_back
+from blackstart.cli.verify_reboot import await_reboot, describe_pending_reboot, read_when_back
 from blackstart.cli.verify_twin import boot_twins, take_twin_options, twin_options
 from blackstart.drivers.operating_system import require_linux
 from blackstart.errors import UsageError
@@ -214,6 +214,9 @@ def verify(  # noqa: PLR0913 - an option each
         accepted=accepted,
     )
     run = run_verify(request)
+    if output is not None and before and request.act and (node := request.act.node) and not engine:
+        pending = {"pending_reboot": describe_pending_reboot(site, node)}
+        run = replace(run, details={**run.details, **pending})
     # Save before printing, because the reader of a pipe may leave after the first line.
     try:
         warning = save_result(request, run, output)

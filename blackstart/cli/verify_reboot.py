@@ -11,7 +11,7 @@ from blackstart.cli.verify_hosts import LoginsRefused, NoHostResponds
 from blackstart.drivers.base import SiteDrivers
 from blackstart.drivers.ssh.refusals import KeyRefused, pause_after_refusals_s
 from blackstart.drivers.timeouts import in_background
-from blackstart.errors import DriverError, Unproven, UsageError
+from blackstart.errors import BlackstartError, DriverError, Unproven, UsageError
 from blackstart.model.outages.operation import REBOOT, parse_act
 from blackstart.model.results.finding import Finding
 from blackstart.model.site.inventory import Node
@@ -37,7 +37,10 @@ from blackstart.verify.verification.outage import find_outages
 from blackstart.verify.verification.record import SiteStateStore
 from blackstart.verify.verification.stored_states import StoredHostRecord, find_named_record
 lazy from blackstart.connect import wiring
+lazy from blackstart.connect.access import local_runner, ssh_runner
 lazy from blackstart.drills.engine.steady_state import find_guests_left_stopped
+lazy from blackstart.observe.collect.local_machine import local_nodes
+lazy from blackstart.observe.collect.pending_reboot import read_pending_reboot
 
 DEFAULT_BUDGET_S: float = Node.model_fields["boot_budget"].default
 EXPLAIN_S = 15.0
@@ -193,3 +196,11 @@ def _may_return(site: SiteDrivers, node: str, host: str, report: Callable[[str],
                 return False
     report(f"waiting for a login to {host}")
     return True
+
+
+def describe_pending_reboot(site: VerifyTarget, node: str) -> str | None:
+    """Return why a node's updates await a reboot: "" if they do not, ``None`` if it is unknown."""
+    here = site.named.here if site.named else local_nodes(site.inventory)
+    with suppress(BlackstartError), ssh_runner(site.inventory, here=here) as remote:
+        return read_pending_reboot(local_runner(site.inventory, remote, here), node).describe()
+    return None

@@ -90,7 +90,7 @@ def compare_names(pair: ConnectivityBeforeAfter) -> None:
 def _add_stuck_resolvers(pair: ConnectivityBeforeAfter, failed: Sequence[str]) -> Iterator[str]:
     """Record the host's resolvers that have given up on the internet in a fault; yield their keys.
 
-    After many timeouts, a resolver may stop asking its upstream servers for a quarter of an hour.
+    After many timeouts, a resolver may stop asking its upstream servers for several minutes.
     """
     comparison, before = pair.comparison, pair.comparison.before
     is_after_fault = comparison.rules.fault and not (
