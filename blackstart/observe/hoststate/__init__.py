@@ -6,6 +6,6 @@ docs/development/architecture.md says where a rule goes. Imports run from later 
 - The shared records: ``model`` and ``migration`` for a state, ``changes``, ``changes_builder`` and
   ``fault_window`` for a comparison. ``subject_base`` and ``service_fixes`` serve every subject.
 - The topics, with their parsers and rules: ``subjects``, ``behaviour``, ``clients``, ``guests``,
-  ``kubernetes``, ``losses``, ``startup`` and ``storage``.
+  ``kubernetes``, ``losses``, ``startup``, ``storage`` and ``updates``.
 - The stages, in this order: ``comparing``, ``reading``, ``diagnosing`` and ``waiting``.
 """

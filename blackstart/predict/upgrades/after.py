@@ -14,8 +14,8 @@ from blackstart.observe.hoststate.changes import HostStateChanges
 from blackstart.observe.hoststate.diagnosing.assessment import RecoveryAssessment, assess_in_place
 from blackstart.observe.hoststate.diagnosing.boot_causes import with_diagnoses
 from blackstart.observe.hoststate.diagnosing.lost_races import with_lost_races
+from blackstart.observe.hoststate.diagnosing.update_causes import updates_behind, with_way_back
 from blackstart.observe.hoststate.model import StateReadErrorKind, error_kind
-from blackstart.observe.hoststate.updates.attribution import updates_behind, with_way_back
 from blackstart.predict.upgrades import comparison
 from blackstart.predict.upgrades.rollback import HostUpgradeFacts, kernel_rollback
 from blackstart.predict.upgrades.run import (

@@ -13,6 +13,7 @@ from blackstart.model.results.finding import SURVIVE_UPDATES, Finding, FindingIm
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.observe.hoststate.changes_builder import rules_for
+from blackstart.observe.hoststate.diagnosing import update_causes
 from blackstart.observe.hoststate.diagnosing.assessment import (
     CauseWithRegressions,
     RecoveryAssessment,
@@ -23,7 +24,6 @@ from blackstart.observe.hoststate.losses.grouping import owner_of
 from blackstart.observe.hoststate.model import HostState
 from blackstart.observe.hoststate.reading.host_reader import HostStateReader
 from blackstart.observe.hoststate.service_fixes import system_units
-from blackstart.observe.hoststate.updates import attribution
 from blackstart.observe.hoststate.updates.changes import (
     SoftwareUpdate,
     StateWithSoftware,
@@ -97,7 +97,7 @@ class UpdateJudge:
             return baseline.model_copy(update={"services": tuple(sorted(idle))})
         result = self._wait(comparer, present.state)
         losses = [
-            attribution.with_way_back(it, comparer.causes(it, result)) for it in result.losses
+            update_causes.with_way_back(it, comparer.causes(it, result)) for it in result.losses
         ]
         for item in replace(result, losses=tuple(losses)).brief_results():
             finding = self._finding(item.verdict, item.reason).model_copy(
@@ -181,7 +181,7 @@ class _UpdateComparer:
         service, updates = owner_of(loss.problem), self.updates
         if self.baseline.services and service not in self.baseline.failed:
             updates = [update for update in updates if service in update.services]
-        return attribution.updates_behind(loss, result, updates)
+        return update_causes.updates_behind(loss, result, updates)
 
     def __call__(self, after: HostState) -> RecoveryAssessment:
         inventory, host = self.judge.inventory, self.judge.reader.host
@@ -193,7 +193,7 @@ class _UpdateComparer:
         losses = [loss for loss in result.confirmed_losses if self._counts(loss, result)]
         journal = self._read_journal(losses)
         unread = (
-            it for it in result.unread if it.part in attribution.JUDGED_PARTS and not it.final
+            it for it in result.unread if it.part in update_causes.JUDGED_PARTS and not it.final
         )
         updated = {service.rpartition(" ")[2] for it in self.updates for service in it.services}
         ages = {
@@ -213,10 +213,10 @@ class _UpdateComparer:
         service, judge = owner_of(loss.problem), self.judge
         if not self.covers(service) or loss.path in judge.accepted:
             return False
-        if attribution.is_intended(loss, result, self.updates):
+        if update_causes.is_intended(loss, result, self.updates):
             return False
         if service in self.baseline.failed:
-            return loss.problem.part in attribution.JUDGED_PARTS
+            return loss.problem.part in update_causes.JUDGED_PARTS
         return loss.path not in judge.reported and bool(self.causes(loss, result))
 
     def _read_journal(self, losses: Sequence[CauseWithRegressions]) -> PreviousBoot:
@@ -236,7 +236,7 @@ class _UpdateComparer:
         problem = loss.problem
         if not journal.excuses(problem, result.before):
             return False
-        scripts = (attribution.was_stopped_by(problem, it, result.after) for it in self.updates)
+        scripts = (update_causes.was_stopped_by(problem, it, result.after) for it in self.updates)
         return problem.key in journal.removals or not any(scripts)
 
 

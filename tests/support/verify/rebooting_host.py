@@ -6,7 +6,8 @@ from types import SimpleNamespace
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.observed import unknown_fact
 from blackstart.observe.hoststate.model import ListeningPort, ListeningPorts
-from blackstart.verify.verification import reboots
+from blackstart.observe.hoststate.updates.software import InstalledSoftware
+from blackstart.verify.verification import reboots, updates
 from blackstart.verify.verification.current_boot import CurrentBoot
 from blackstart.verify.verification.previous_boot import PreviousBoot
 from blackstart.verify.verification.reboots import HostObserver
@@ -56,6 +57,7 @@ class Host:
             "PAUSE_S": 0,
         }.items():
             monkeypatch.setattr(reboots, name, value)
+        monkeypatch.setattr(updates, "read_software", lambda *_: InstalledSoftware())
         monkeypatch.setattr(
             "blackstart.observe.hoststate.diagnosing.boot_causes.read_logs", lambda *_: {}
         )

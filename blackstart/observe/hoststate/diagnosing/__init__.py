@@ -5,6 +5,7 @@
 - ``boot_causes`` has the rules that explain a loss after a boot. Larger ones have a module:
   ``lost_races``, ``stale_files``, ``guest_starts`` and ``lockout``. ``container_addresses``
   explains losses with or without a boot.
+- ``update_causes`` assigns losses to updates, and recognises the owner's own changes.
 - ``persistent_losses`` recognises the causes that no retry overcomes.
 - ``predictions`` lists the checks that predict each cause, and ``check_matching`` applies them.
 """

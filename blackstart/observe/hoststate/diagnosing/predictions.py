@@ -231,6 +231,8 @@ CAUSES = (
            "clients.public_resolvers:compare_container_resolvers",
            f"settings_are_written {_UNTESTED}",
            f"nsswitch.conf, resolved.conf and Docker's name servers are not compared, and {_RACE}"),
+    _cause("answers", "a resolver that has given up on its upstream servers",
+           "clients.names:_add_stuck_resolvers", limit="it follows an outage, and not a boot"),
     _cause("clients", "a lost path, or a smaller MTU",
            "clients.paths:compare_paths clients.paths:compare_link_mtus "
            "clients.paths:_add_smaller_mtu clients.isolation:restrict_to_copy",

@@ -30,7 +30,7 @@ REPORTING_CALLS = {
     *("ServiceBehaviourChange", "_ServiceFailureDiagnosis"),
 }
 PLUMBING = ("changes_builder:", "diagnosing.boot_causes:_diagnosis_of")
-REPORTS = 148
+REPORTS = 149
 """The number of reporting calls. Before raising it, add the new cause to ``CAUSES``."""
 
 

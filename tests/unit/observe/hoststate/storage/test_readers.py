@@ -62,10 +62,10 @@ def test_table_that_was_emptied_after_a_failed_read_is_a_loss():
     )
 
 
-def test_emptied_table_of_a_reader_without_errors_is_a_warning():
+def test_emptied_table_of_a_reader_without_errors_is_a_doubt():
     changes = after_outage(host(names_share=True), host(1, names_share=True))
     assert changes.lost == ()
-    assert [warning.owner for warning in changes.warnings] == [OWNER]
+    assert [(doubt.owner, doubt.is_doubt) for doubt in changes.pending] == [(OWNER, True)]
 
 
 def test_data_of_a_reader_that_keeps_its_tables_is_listed_as_not_compared():
