@@ -15,8 +15,8 @@ pytestmark = pytest.mark.check
 NO_RESTORE_POLICY = FindingRootCause(
     "power",
     "no BMC reports whether the machines switch on when the power returns",
-    "check each machine's firmware setting, and record it under nodes.NAME: `power_returns: "
-    "{until: DATE, seen: WHAT}`",
+    "check each machine's firmware setting, and record it: "
+    "blackstart inventory power-returns NODE --seen WHAT --until DATE",
 )
 
 
@@ -104,8 +104,8 @@ def _expect_firmware_starts(machine: str, asked: BmcFacts | None, inventory: Inv
         description = f"{policy.source}: {policy.error}" if policy else f"{machine} has no BMC"
         raise Unproven(
             f"{description}; check in the firmware that the machine switches on when the power "
-            f"returns, and record that as nodes.{machine}.power_returns: "
-            "{until: DATE, seen: WHAT}",
+            f"returns, and record that: blackstart inventory power-returns {machine} "
+            "--seen WHAT --until DATE",
             because=(policy.because if policy else None) or NO_RESTORE_POLICY,
         )
     expect(
@@ -113,6 +113,6 @@ def _expect_firmware_starts(machine: str, asked: BmcFacts | None, inventory: Inv
         f"your confirmation that {machine} switches on by itself expired on {attested.until} "
         f"({attested.seen})",
         evidence=f"inventory: nodes.{machine}.power_returns",
-        fix="check the firmware setting again, and update the date in "
-        f"nodes.{machine}.power_returns",
+        fix="check the firmware setting again, and record it: "
+        f"blackstart inventory power-returns {machine} --seen WHAT --until DATE",
     )

@@ -1,6 +1,6 @@
 """``blackstart discover``: generates an inventory from APIs and hosts, which it only reads."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -16,7 +16,7 @@ from blackstart.cli.discover_hosts import (
     try_logins,
     with_guest_resolvers,
 )
-from blackstart.cli.inventory_edit import locked_for_editing, save_inventory
+from blackstart.cli.discover_merge import declared_targets, merge_into_file
 from blackstart.cli.logins import default_ssh_access
 from blackstart.cli.site import adopt_as_default, adopt_host_results
 from blackstart.drivers.maas.api import MaasApiClient, parse_key
@@ -29,13 +29,12 @@ from blackstart.drivers.tls import untrusted_certificate_advice
 from blackstart.errors import (
     BlackstartError,
     DriverError,
-    InventoryError,
     Rejected,
     Unproven,
     UsageError,
 )
 from blackstart.loader.edit import set_value
-from blackstart.loader.inventory import load, parse
+from blackstart.loader.inventory import load
 from blackstart.model.hypervisors.guest_address import reserved_by_mac
 from blackstart.model.hypervisors.proxmox_survey import DiscoveredCluster
 from blackstart.model.repairs.display import fix_lines
@@ -44,9 +43,8 @@ from blackstart.model.site.sections import fingerprint as plain
 from blackstart.model.site.sections import hostname
 from blackstart.model.site.ssh_access import SshAccess
 from blackstart.model.values.encodings import decode
-from blackstart.model.values.text import count
 from blackstart.observe.collect.local_machine import local_interface_to
-from blackstart.observe.discover.compare import Entries, find_missing_entries, render_comparison
+from blackstart.observe.discover.compare import render_comparison
 from blackstart.observe.discover.document import (
     NO_HOSTS,
     DiscoveredMaas,
@@ -60,7 +58,6 @@ from blackstart.observe.discover.guests import proposed_guests
 from blackstart.observe.discover.hosts import DiscoveredHosts
 from blackstart.observe.discover.maas_services import find_maas_services
 from blackstart.observe.discover.members import ProxmoxApiSettings
-from blackstart.observe.discover.merge import add_missing_entries
 from blackstart.observe.discover.naming import one_line
 from blackstart.observe.discover.neighbours import hosts_with_arp_addresses, with_arp_addresses
 from blackstart.observe.discover.unread_guests import find_unread_guests
@@ -149,7 +146,11 @@ class _ApiConnectionOptions:
     metavar="FILE",
     help="Show what this inventory lacks, and what is gone; write nothing.",
 )
-@click.option("--merge", metavar="FILE", help="Add what is missing to this inventory.")
+@click.option(
+    "--merge",
+    metavar="FILE",
+    help="Adopt additions and removals in this inventory.",
+)
 @click.option(
     "-o",
     "output",
@@ -168,7 +169,7 @@ def discover(
 
     Give at least one of --host, --ansible, --libvirt, --proxmox and --maas. They are only read. A
     machine that appears in several sources is written once. With --maas but without Proxmox VE, the
-    machines in MAAS become the nodes.
+    machines in MAAS become the nodes. Without any, --compare and --merge read the declared hosts.
 
     The new inventory allows no faults, and comments mark what you must decide. A guest with no
     known address gets a commented entry to complete. No file is overwritten.
@@ -185,6 +186,7 @@ def discover(
       blackstart discover --site home --host root@192.0.2.21 --host root@192.0.2.22 -o home.yaml
       blackstart discover --libvirt qemu+ssh://root@192.0.2.21/system -o inventory/home.yaml
       blackstart discover --ansible hosts.ini --merge inventory/home.yaml
+      blackstart discover --merge inventory/home.yaml
 
     Exit code 0: the inventory was generated; 1: an API or a host denied access (the fix is
     printed); 2: usage error, invalid file, or the output file exists; 3: nothing responded.
@@ -202,7 +204,9 @@ def discover(
         given["ssh_user"], given["ssh_key"], given["known_hosts"], given["sudo_password"]
     )
     wanted, left_out = hosts_to_read(hosts, ansible, libvirt, plain_login)
-    if maas is None and not by_api and not wanted and not left_out:
+    has_source = bool(maas or by_api or wanted or left_out)
+    wanted = declared_targets(declared, wanted if has_source else None) if declared else wanted
+    if not (has_source or wanted):
         sources = "--host, --ansible, --libvirt, --proxmox with --token, or --maas with --key"
         raise UsageError(f"no source to discover from; give {sources}")
     proxmox = _api_options(given, "proxmox", "token", "") if by_api else None
@@ -230,7 +234,7 @@ def discover(
         source = decode(Path(other).read_bytes())
         click.echo("\n".join(render_comparison(found, declared, other, read, source)))
         if merge is not None:
-            _merge_into_file(Path(merge), find_missing_entries(found, declared))
+            merge_into_file(Path(merge), found, declared)
         return
     if file is None:
         click.echo(text, nl=False)
@@ -400,25 +404,4 @@ def _survey_maas(server: _ApiConnectionOptions, *, alone: bool = False) -> Disco
     services = find_maas_services(facts, host, DnsQueryClient(), local_interface_to)
     return DiscoveredMaas(
         section, host, reserved, tuple(remarks), version, nodes.value or (), services
-    )
-
-
-def _merge_into_file(file: Path, new: Mapping[tuple[str, ...], Entries]) -> None:
-    """Add new entries to an inventory file. Raises ``UsageError``."""
-    if not new:
-        return
-    try:
-        with locked_for_editing(file):
-            content = file.read_bytes()
-            text = add_missing_entries(decode(content), new)
-            parse(text, f"{file} (merged)")
-            save_inventory(file, content, text)
-    except OSError as error:
-        raise UsageError(f"{file} was not changed ({error.strerror})") from None
-    except InventoryError as error:
-        raise UsageError(
-            f"{file} was not changed, because the merged inventory would be invalid:\n{error}"
-        ) from error
-    click.echo(
-        f"added {count(sum(map(len, new.values())), 'entry', 'entries')} to {file}", err=True
     )

@@ -39,7 +39,11 @@ from blackstart.runtime.shipped import (
 from blackstart.ui.console import EscapingConsole
 from blackstart.ui.terminal import echo, print_line
 from blackstart.verify.automation.drill_run import DrillRun
-from blackstart.verify.automation.notify import drills_directory, notifying_about_drills
+from blackstart.verify.automation.notify import (
+    drills_directory,
+    notifying_about_drills,
+    with_run_id,
+)
 lazy from blackstart.connect.locate import MAIN_RACK, location_of
 lazy from blackstart.drivers.operating_system import require_linux
 lazy from blackstart.model.site.consent_hint import first_reboot_hint
@@ -66,6 +70,8 @@ VALUE_OPTIONS = frozenset(
 )
 QUIETLY = ("-qq", "--no-header", "--tb=line", "-rN", "-oconsole_output_style=classic")
 """The pytest options that leave all output to blackstart's plugin."""
+ROOT_HERE = "--rootdir=."
+"""Relative, because pytest would expand a ``$`` in the name of the directory."""
 MAIN_JOB = "scenarios/test_node_reboot.py"
 """The scenarios of the short tour: a graceful reboot and a power cut (ADR 0006)."""
 BOTH = "--shipped=all"
@@ -205,12 +211,13 @@ def drill(  # noqa: PLR0913, PLR0917 - a parameter each
     words += ["--confirm-blockers"] * (os.isatty(0) and os.isatty(1))
     words = [*select_scenarios(extent, pytest_args), *words]
     if any(word.startswith(str(PACKAGE)) for word in (*words, *pytest_args)):
-        words.append(f"--rootdir={Path.cwd()}")  # so that reports are not written to the package
+        words.append(ROOT_HERE)  # so that reports are not written to the package
     if MAIN_JOB in words and shipped_module_name(Path(MAIN_JOB).absolute()) is None:
         echo(f"your {MAIN_JOB} runs instead of the shipped file of that name", err=True)
+    identified = with_run_id(pytest_args) if "--unattended" in pytest_args else pytest_args
     with (
-        _publishing(inventory, SiteKind.REAL, pytest_args) as (_, options),
-        notifying_about_drills(inventory, pytest_args, left_out) as report_exit_code,
+        _publishing(inventory, SiteKind.REAL, identified) as (_, options),
+        notifying_about_drills(inventory, identified, left_out) as report_exit_code,
     ):
         if (
             inventory.rack is None
@@ -297,7 +304,7 @@ def _drill_twins(
     """Run drills on twins, write their report, and return their exit code."""
     require_linux("--twin")
     prompt_before_pytest(inventory)
-    site_options = f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}", "-pno:cacheprovider"
+    site_options = f"--inventory={inventory_file}", ROOT_HERE, "-pno:cacheprovider"
     with _publishing(inventory, SiteKind.TWIN, pytest_args) as (_, options):
         command = pytest_command(*words, *site_options, *options)
         return location_of(inventory).run(command, keep=keep)
@@ -395,7 +402,7 @@ def simulate(
 
     ``chosen`` selects the scenarios, and ``world`` is a file of failures to simulate.
     """
-    words = ["--simulated", f"--inventory={inventory_file}", f"--rootdir={Path.cwd()}"]
+    words = ["--simulated", f"--inventory={inventory_file}", ROOT_HERE]
     if world is not None:
         words.append(f"--world={world}")
     if chosen and Path(chosen[0]) == PACKAGE / MAIN_JOB:

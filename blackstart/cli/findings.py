@@ -53,7 +53,7 @@ def findings() -> None:
     """List findings, and assign owners and due dates.
 
     A finding is closed when a later verify, twin, drill or reboot shows that it is fixed, or when
-    you close it. To tolerate one for a while, add it to "accept:" in the inventory, with a reason
+    you close it. To tolerate one for a while, use "blackstart inventory accept", with a reason
     and an expiry date.
     """
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from blackstart.cli.inventory_edit import allow, sudo_password
+from blackstart.cli.inventory_exceptions import accept, power_returns, tolerate
 from blackstart.cli.options import JSON_PRINTED
 from blackstart.errors import InventoryError, UsageError
 from blackstart.loader.inventory import load
@@ -26,9 +27,9 @@ from blackstart.runtime.shipped import resolve_shipped
 Counts = dict[str, int]
 
 
-@click.group(commands=[allow, sudo_password])
+@click.group(commands=[accept, allow, power_returns, sudo_password, tolerate])
 def inventory() -> None:
-    """Allow a fault, validate an inventory, or set the default site.
+    """Allow a fault, accept a finding, or check the inventory.
 
     An inventory is the YAML file that describes your site (docs/reference/inventory.md).
     """

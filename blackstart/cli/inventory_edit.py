@@ -3,22 +3,17 @@
 import getpass
 import os
 import re
-import shutil
-from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
-from datetime import UTC, date, datetime
+from collections.abc import Mapping
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
-lazy import difflib
 
 import click
 
+from blackstart.cli.inventory_file import change_file, load_host, locked_for_editing, parse_last_day
 from blackstart.cli.options import INVENTORY
-from blackstart.cli.site import require_site
-from blackstart.errors import BlackstartError, InventoryError, UsageError
+from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.document import read_yaml
-from blackstart.loader.edit import Keys, UnsupportedLayoutError, format_flow, set_value
-from blackstart.loader.inventory import load, parse
 from blackstart.model.faults.parameters import ALL
 from blackstart.model.faults.table import faults
 from blackstart.model.site.consent_entry import AFTER_RESTART, PODS, Consent
@@ -27,15 +22,12 @@ from blackstart.model.site.document import did_you_mean, section
 from blackstart.model.site.inventory import Inventory
 from blackstart.model.values.encodings import decode
 from blackstart.runtime.directories import sudo_password_directory
-from blackstart.runtime.files import locked, replacing
 from blackstart.runtime.permissions import DIRECTORY, private_directory, write_private
 from blackstart.runtime.redaction import SHORTEST, register_secret
-from blackstart.runtime.shipped import PACKAGE
 lazy from blackstart.connect.access import SUDO_S, fresh_sudo_login
 lazy from blackstart.drivers.sudo import RootAccessMode
 
 _LISTS = ("units", "exclude_units", "protocols")
-_CODECS = ("utf-8", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 
 
 @click.command()
@@ -76,7 +68,7 @@ def allow(  # noqa: PLR0913, PLR0917
     """
     file = Path(inventory_file)
     with locked_for_editing(file):
-        inventory, place = _load_host(file, host)
+        inventory, place = load_host(file, host)
         if fault not in faults():
             raise UsageError(f"there is no fault '{fault}'; {did_you_mean(fault, faults())}")
         path = (*place, "may_break", fault)
@@ -85,7 +77,7 @@ def allow(  # noqa: PLR0913, PLR0917
         old = inventory.may_break(host).get(fault)
         if old and old.until < datetime.now(UTC).date():
             old, kept = None, {**present, "units": [], "protocols": []}
-        keys: dict[str, Any] = {"until": _parse_last_day(until)}
+        keys: dict[str, Any] = {"until": parse_last_day(until)}
         typed: dict[str, Any] = {}
         for setting in (*(f"units={names}" for names in units), *settings):
             keys |= _parse_setting(setting, {**kept, **keys})
@@ -97,19 +89,9 @@ def allow(  # noqa: PLR0913, PLR0917
                 f"keep that date, or add {ALL} to --units"
             )
         changes = {(*path, key): value for key, value in keys.items()} if present else {path: keys}
-        consent = _change_file(file, content, changes).may_break(host)[fault]
+        consent = change_file(file, content, changes).may_break(host)[fault]
     if not present and allows_any_unit(fault, consent):
         click.echo("without --units, your own scenarios may break any unit")
-
-
-def _parse_last_day(text: str) -> str:
-    try:
-        day = date.fromisoformat(text)
-    except ValueError:
-        raise UsageError(f"--until: {text!r} is not a valid date; write YYYY-MM-DD") from None
-    if day < (today := datetime.now(UTC).date()):
-        raise UsageError(f"--until: {day} is in the past; today is {today} (UTC)")
-    return day.isoformat()
 
 
 def _parse_setting(setting: str, present: Mapping[str, Any]) -> dict[str, object]:
@@ -143,7 +125,7 @@ def sudo_password(host: str, inventory_file: str) -> None:
     Exit code 0: stored, or not needed; 1: sudo refused; 2: usage error; 3: the login failed.
     """
     file = Path(inventory_file)
-    inventory, place = _load_host(file, host)
+    inventory, place = load_host(file, host)
     if (password := _ask_for_password(inventory, host)) is None:
         click.echo(f"blackstart needs no sudo password on {host}; nothing was changed")
         return
@@ -161,7 +143,7 @@ def sudo_password(host: str, inventory_file: str) -> None:
         # A host's section replaces the site's, and inherits nothing from it.
         has_own = isinstance(section(data, *place).get("ssh"), dict)
         keys = {**({} if has_own else section(data, "ssh")), "sudo_password": f"file:{secret}"}
-        _change_file(file, content, {(*place, "ssh", key): value for key, value in keys.items()})
+        change_file(file, content, {(*place, "ssh", key): value for key, value in keys.items()})
 
 
 def _ask_for_password(inventory: Inventory, host: str) -> str | None:
@@ -184,72 +166,3 @@ def _ask_for_password(inventory: Inventory, host: str) -> str | None:
     if not privilege.uses_sudo and privilege is not RootAccessMode.ROOT:
         raise BlackstartError(f"{login.user} on {host} {privilege.value}; nothing was changed")
     return password
-
-
-def _load_host(file: Path, host: str) -> tuple[Inventory, Keys]:
-    """Return an inventory that may be edited, and the path of a host's entry in it."""
-    inventory = load(file)
-    require_site(inventory)
-    if file.is_relative_to(PACKAGE):
-        raise UsageError(f"{file} is part of blackstart; copy it, and give the copy as --inventory")
-    hosts = [*inventory.nodes, *inventory.guests]
-    if host not in hosts:
-        raise UsageError(f"{file} has no node or guest '{host}'; {did_you_mean(host, hosts)}")
-    return inventory, ("nodes" if host in inventory.nodes else "guests", host)
-
-
-def _change_file(file: Path, content: bytes, changes: Mapping[Keys, object]) -> Inventory:
-    """Set values in an inventory, print the difference, and return the new inventory."""
-    old = new = decode(content)
-    try:
-        for path, value in changes.items():
-            new = set_value(new, path, value)
-        inventory = parse(new, "")
-        if new != old:
-            save_inventory(file, content, new)
-    except InventoryError as error:
-        problems = (re.sub(r"^:\d+: ", "", problem) for problem in error.problems)
-        raise UsageError(f"{file} was not changed: {'; '.join(problems)}") from None
-    except (UnsupportedLayoutError, OSError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "its layout is not supported"
-        lines = "".join(
-            f"\n  {path[-1]}: {format_flow(value)}  # under {'.'.join(path[:-1])}"
-            for path, value in changes.items()
-        )
-        raise UsageError(f"{file} was not changed ({reason}); set this by hand:{lines}") from None
-    diff = list(difflib.unified_diff(old.splitlines(), new.splitlines(), n=0, lineterm=""))[2:]
-    click.echo("\n".join([f"changed {file}:", *diff]) if diff else f"{file} already has this")
-    return inventory
-
-
-@contextmanager
-def locked_for_editing(file: Path) -> Iterator[None]:
-    """Make other editors of an inventory wait. Saving replaces the file, so lock its directory."""
-    with ExitStack() as stack:
-        with suppress(OSError):  # the loader reports a missing file, and saving detects a change
-            stack.enter_context(locked(file.resolve(strict=True).parent))
-        yield
-
-
-def save_inventory(file: Path, old: bytes, text: str) -> None:
-    """Replace the content ``old``, and keep the encoding, owner and mode. Raises ``OSError``."""
-    codec = next(name for name in _CODECS if old.endswith(decode(old).encode(name)))
-    new = old.removesuffix(decode(old).encode(codec)) + text.encode(codec)
-    if not (file.stat().st_mode & 0o222 and os.access(file, os.W_OK)):
-        raise PermissionError(0, "it is read-only")
-    if file.read_bytes() != old:
-        raise OSError(0, "another program has just changed it")
-    try:
-        with replacing(file.resolve(), 0o600) as stream:
-            status = file.stat()
-            os.fchown(stream.fileno(), status.st_uid, status.st_gid)
-            shutil.copystat(file, stream.name)
-            stream.write(new)
-    except PermissionError:  # this user cannot create a file there with that owner and group
-        with file.open("r+b") as stream:
-            stream.seek(len(old))
-            stream.write(b"\n" * (len(new) - len(old)))  # a full disk fails here, without harm
-            stream.seek(0)
-            stream.write(new)
-            stream.truncate()
-            os.fsync(stream.fileno())

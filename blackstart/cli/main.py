@@ -18,29 +18,28 @@ lazy from blackstart.drills.safety.own_machine.abandoned import close_abandoned_
 lazy from blackstart.ui.terminal import echo
 
 GROUPS: Mapping[str, Mapping[str, str]] = {
-    "Set up a site": {
+    "Drill and watch your site": {
         "discover": "Generate an inventory from your hosts and APIs.",
-        "inventory": "Allow a fault, validate an inventory, or set the default site.",
-        "doctor": "Test the connection and login to every host, API and switch.",
-        "init": "Create a starter project with an example of each extension.",
+        "inventory": "Allow a fault, accept a finding, or check the inventory.",
+        "drill": "Inject a fault and measure the recovery.",
+        "schedule": "Run drills unattended on a systemd timer.",
+        "watch": "Run verify every night, and notify when the result changes.",
+        "status": "Show the state of the site, and what its timers do next.",
+        "verify": "Check whether hosts would come back after a reboot.",
     },
     "Check without changing anything": {
-        "verify": "Check whether hosts would come back after a reboot.",
+        "doctor": "Test the connection and login to every host, API and switch.",
         "explain": "Show one finding of the latest verify in full.",
         "graph": "Show the boot dependencies of a site after a cold start.",
         "power": "Predict what a power failure does to a site with a UPS.",
         "addresses": "Compare declared addresses with DHCP, DNS and the hosts.",
     },
-    "Run drills": {
-        "drill": "Inject a fault and measure the recovery.",
-        "rehearse": "Test backups by restoring them beside the running site.",
+    "Control and extend drills": {
         "halt": "Stop the running drill, and block new ones.",
         "resume": "Allow drills again after a halt.",
         "recover": "Revert the faults that interrupted drills left active.",
-    },
-    "Automate": {
-        "watch": "Run verify every night, and notify when the result changes.",
-        "schedule": "Run drills unattended on a systemd timer.",
+        "rehearse": "Test backups by restoring them beside the running site.",
+        "init": "Create a starter project with an example of each extension.",
     },
     "Review results": {
         "history": "Show past drills and write the status page.",

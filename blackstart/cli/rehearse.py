@@ -95,6 +95,7 @@ OWN = "scenarios/test_own_restore.py::test_own_restore[{}]"
 @click.option("--refuse-blockers", is_flag=True, help="Refuse a host with a critical finding.")
 @click.option("--waive", metavar="GUARD=REASON", multiple=True, help="Override one guard.")
 @click.option("--of-schedule", hidden=True)
+@click.option("--run-id", hidden=True)
 @click.option("--outlook", hidden=True)
 @click.option("--outlook-at", hidden=True)
 @json_option("Write the plan, and with --arm the verdict, to this file as JSON.")

@@ -8,6 +8,7 @@ from contextlib import chdir, suppress
 from datetime import UTC, datetime, timedelta
 from itertools import islice, pairwise
 from pathlib import Path
+from uuid import uuid4
 
 import click
 from pydantic import ValidationError
@@ -101,6 +102,8 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
 ) -> None:
     """Schedule a drill or a rehearsal. Further arguments are passed to its command.
 
+    To change a schedule, add it again under the same name.
+
     \b
       blackstart schedule add weekly --inventory inventory/home.yaml --on 'Sat 03:00' -- -k pve1
       blackstart schedule add updates --inventory home.yaml --on 'Sun 03:00' -- --if-reboot-pending
@@ -148,8 +151,11 @@ def add(  # noqa: PLR0913, PLR0917 - one parameter per option
     if find_environment_secrets(inventory):
         click.echo(f"{name} is not added; its first run {_describe_outlook(new)}")
         reject_environment_secrets(inventory)
+    is_replacement = systemd.is_installed(unit_name(name))
     install_schedule(new)
     save_outcome(new, NOT_YET)
+    if is_replacement:
+        click.echo(f"replaced the schedule {name}; the passes of its drills still count")
     click.echo(f"{name}: next runs: {_format_times(runs[:3]) or 'none'}")
     click.echo(f"the next run {_describe_outlook(new)}")
 
@@ -343,10 +349,11 @@ def run(name: str, timed: bool) -> None:
         save_outcome(stored, describe_exit_code(Unproven.exit_code))  # a reboot may end this run
     started_in = Path.cwd()
     os.chdir(stored.directory)
-    drills = notify.drills_directory(stored.words)
+    drills, run_id = notify.drills_directory(stored.words), uuid4().hex
     before = notify.list_journal_files(drills)
-    code = run_forwarding_signals(stored.own_command(sys.executable, unattended=timed))
-    new_journals = notify.list_journal_files(drills) - before
+    command = stored.own_command(sys.executable, unattended=timed)
+    code = run_forwarding_signals([*command, f"{notify.RUN_ID}={run_id}"])
+    new_journals = notify.list_new_journals(drills, before, run_id)
     is_idle = notify.is_idle_run(stored.words, code, new_journals)
     if timed:
         save_outcome(stored, "no reboot was pending" if is_idle else describe_exit_code(code))
@@ -363,7 +370,9 @@ def _refuse_unless_missed(stored: DrillSchedule, now: datetime) -> None:
     """Raise ``Refusal`` unless a run has been due since the last one, or since the installation."""
     service_file = systemd.unit_files(unit_name(stored.name))[0]
     installed_at = datetime.fromtimestamp(service_file.stat().st_mtime, UTC)
-    since = max(installed_at, last_run_time(stored) or installed_at)
+    times = filter(None, (installed_at, last_run_time(stored)))
+    # A time in the future was stored while the clock was wrong.
+    since = max((time for time in times if time <= now), default=datetime.fromtimestamp(0, UTC))
     if not systemd.elapsed_between(stored.calendar, since, now):
         command = blackstart_command(f"schedule run {stored.name}")
         raise Refusal([f"{stored.name}: no run is due; to run its drill now, use: {command}"])

@@ -11,21 +11,38 @@ It is not armed, and cannot inject a fault.
 import json
 import sys
 from collections.abc import Iterator
-from contextlib import chdir, contextmanager, suppress
+from contextlib import ExitStack, chdir, contextmanager, suppress
 from functools import partial
 from os import environ
 from pathlib import Path
+from typing import NoReturn
+
+from pydantic import ValidationError
 
 from blackstart.connect.access import local_runner
 from blackstart.connect.wiring import connect
 from blackstart.drills.engine.log import DrillLogWriter
 from blackstart.drills.engine.observers import CompositeDrillObserver, ProgressPrinter
 from blackstart.drills.engine.own_reboot.boot_clock import ShiftedClock, measure_gap
-from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint, read_checkpoint
+from blackstart.drills.engine.own_reboot.checkpoint import (
+    FallbackContact,
+    RebootCheckpoint,
+    read_checkpoint,
+)
 from blackstart.drills.engine.own_reboot.second_half import run_second_half
 from blackstart.drills.engine.own_reboot.unfinished import close_as_unproven
-from blackstart.drills.engine.own_reboot.units import SHUTDOWN_VARIABLE, RebootUnits
-from blackstart.drills.safety.journal import REBOOTING, DrillJournal
+from blackstart.drills.engine.own_reboot.units import (
+    CONTACT_VARIABLE,
+    SHUTDOWN_VARIABLE,
+    RebootUnits,
+)
+from blackstart.drills.safety.journal import (
+    FILE_NAME,
+    REBOOTING,
+    DrillJournal,
+    read,
+    recorded_verdict,
+)
 from blackstart.drills.safety.open_drills import CHECKPOINT
 from blackstart.drills.safety.open_faults import unregister_closed_drills
 from blackstart.drills.safety.options import DrillOptions
@@ -36,6 +53,7 @@ from blackstart.drivers.ssh.runner import SshRunner
 from blackstart.drivers.time import SystemClock
 from blackstart.errors import BlackstartError, DriverError, Refusal, describe_error
 from blackstart.loader.inventory import load
+from blackstart.model.results.verdict import Verdict
 from blackstart.model.site.inventory import Inventory
 from blackstart.pace import longer_timeouts
 from blackstart.reports.drill.directory import read_directory
@@ -45,9 +63,17 @@ from blackstart.runtime.permissions import private_umask
 from blackstart.runtime.redaction import mask
 from blackstart.runtime.signals import signals_as_interrupts
 from blackstart.ui.terminal import echo
-from blackstart.verify.automation.own_reboot import append_to_log, publish_run
+from blackstart.verify.automation.own_reboot import (
+    NOT_JUDGED,
+    append_to_log,
+    report_unjudged_reboot,
+    store_and_notify,
+)
 from blackstart.verify.automation.schedule import reject_environment_secrets
 from blackstart.verify.verification.earlier_losses import judge_earlier_losses
+
+ERROR_PRIORITY = "<3>"
+"""The prefix that gives a line the priority ``err`` in the journal (sd-daemon(3))."""
 
 
 @contextmanager
@@ -60,23 +86,48 @@ def _entering_run(checkpoint: RebootCheckpoint) -> Iterator[Inventory]:
         using_directories(SiteDirectories(run.reports.parent)),
         repeating_options(inventory=run.inventory, drills=run.drills_option),
     ):
-        yield load(run.inventory)
+        yield run.removed.subtract_from(load(run.inventory))
 
 
 def finish(directory: Path) -> None:
-    """Judge and publish the drill in ``directory``. Any error makes it unproven."""
-    checkpoint, leases = read_checkpoint(directory), machine_directory()
-    with _entering_run(checkpoint) as inventory:
-        reason, is_interrupted = "", False
-        with hold_site_lock(inventory.site, "the second half of a reboot", SystemClock(), leases):
-            try:
-                _judge(directory, checkpoint, inventory)
-            except (Exception, KeyboardInterrupt) as error:
-                reason = f"the second half ended with an error: {describe_error(error)}"
-                is_interrupted = isinstance(error, KeyboardInterrupt)
-            close_as_unproven(directory, checkpoint, reason)
-        publish_run(inventory, directory, checkpoint, with_allure=not is_interrupted)
+    """Judge and publish the drill in ``directory``. Whatever fails, the owner gets a message."""
+    with ExitStack() as stack:
+        try:
+            checkpoint, leases = read_checkpoint(directory), machine_directory()
+            inventory = stack.enter_context(_entering_run(checkpoint))
+            purpose, reason, is_interrupted = "the second half of a reboot", "", False
+            with hold_site_lock(inventory.site, purpose, SystemClock(), leases):
+                try:
+                    _judge(directory, checkpoint, inventory)
+                except (Exception, KeyboardInterrupt) as error:
+                    reason = f"{checkpoint.node} {NOT_JUDGED}: {_describe(error)}"
+                    is_interrupted = isinstance(error, KeyboardInterrupt)
+                close_as_unproven(directory, checkpoint, reason)
+            publisher = store_and_notify(inventory, directory, checkpoint)
+        except Exception as error:
+            _report_failure(_describe(error))
         unregister_closed_drills(leases, inventory.site)
+        if publisher is not None:
+            publisher.publish(with_allure=not is_interrupted)
+
+
+def _describe(error: BaseException) -> str:
+    text = describe_error(error)
+    if isinstance(error, OSError) and error.strerror:
+        text = ": ".join(filter(None, (str(error.filename or ""), error.strerror)))
+    elif isinstance(error, ValidationError):
+        first = error.errors()[0]
+        text = f"its stored {error.title} is invalid ({first['loc']}: {first['msg']})"
+    return mask(" ".join(text.split()))
+
+
+def _report_failure(cause: str) -> NoReturn:
+    """Notify the owner, and leave the cause in systemd's journal, where closing finds it."""
+    with suppress(KeyError, ValueError):
+        report_unjudged_reboot(
+            FallbackContact.model_validate_json(environ[CONTACT_VARIABLE]), cause
+        )
+    sys.exit(f"{ERROR_PRIORITY}{cause}")
 
 
 def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) -> None:
@@ -123,7 +174,7 @@ def _judge(directory: Path, checkpoint: RebootCheckpoint, inventory: Inventory) 
 def close_if_abandoned(directory: Path) -> None:
     """Close and publish a drill whose halves are neither queued nor running. Errors are printed."""
     try:
-        checkpoint, leases = read_checkpoint(directory), machine_directory()
+        checkpoint, leases = read_checkpoint(directory, is_strict=False), machine_directory()
         with _entering_run(checkpoint) as inventory:
             runner = local_runner(inventory, SshRunner({}), [checkpoint.node])
             units = RebootUnits(runner, checkpoint.node, checkpoint.unit)
@@ -132,11 +183,20 @@ def close_if_abandoned(directory: Path) -> None:
             with hold_site_lock(inventory.site, "closing a reboot drill", SystemClock(), leases):
                 if not (directory / CHECKPOINT).exists():  # the second half has finished
                     return
+                cause = ""
                 with suppress(DriverError):  # without its checkpoint, the unit only removes itself
                     units.remove()
-                close_as_unproven(directory, checkpoint)
-            publish_run(inventory, directory, checkpoint, with_allure=False)
+                    cause = units.read_error(since=(directory / CHECKPOINT).stat().st_mtime)
+                reason = cause and f"{checkpoint.node} {NOT_JUDGED}: {cause}"
+                close_as_unproven(directory, checkpoint, reason)
+            # The owner knows the cause, but not a verdict that could not be stored.
+            is_reported = (
+                bool(cause) and recorded_verdict(read(directory / FILE_NAME)) is Verdict.UNPROVEN
+            )
+            publisher = store_and_notify(inventory, directory, checkpoint, is_reported=is_reported)
             unregister_closed_drills(leases, inventory.site)
+            if publisher is not None:
+                publisher.publish(with_allure=False)
     except Refusal:  # the first half is still running
         return
     except (BlackstartError, OSError, ValueError) as error:

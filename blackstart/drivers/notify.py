@@ -7,6 +7,7 @@ A service with a size limit, such as SMS, gets only the start of a long message.
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from urllib.parse import parse_qs
 
 import httpx
 from tenacity import Retrying, retry_if_result, stop_after_attempt, wait_fixed
@@ -21,13 +22,25 @@ ATTEMPTS, PAUSE_S = 3, 5.0
 REQUEST_TIMEOUT_S = paced(20.0)
 TOTAL_TIMEOUT_S = ATTEMPTS * (REQUEST_TIMEOUT_S + PAUSE_S) + paced(30.0)
 """The timeout for all deliveries together, including their retries."""
+_WITH_PRIORITY = frozenset({"ntfy", "ntfys", "gotify", "gotifys", "pover"})
 
 
-def send(urls: Mapping[str, str], title: str, body: str, *, good: bool) -> Mapping[str, str]:
+def send(
+    urls: Mapping[str, str], title: str, body: str, *, good: bool, urgent: bool = False
+) -> Mapping[str, str]:
     """Send a message, with secrets masked, to each Apprise URL; return the errors by URL name."""
     title, body = mask(title), mask(body)
+    urls = {name: _with_high_priority(url) if urgent else url for name, url in urls.items()}
     calls = {name: partial(_send_to_url, url, title, body, good) for name, url in urls.items()}
     return _error_messages(gather(calls, workers=8, timeout_s=TOTAL_TIMEOUT_S))
+
+
+def _with_high_priority(url: str) -> str:
+    """Raise the priority for the services that have one, unless the URL sets its own."""
+    scheme, query = url.partition("://")[0].lower(), url.partition("?")[2]
+    if scheme not in _WITH_PRIORITY or "priority" in parse_qs(query):
+        return url
+    return f"{url}{'&' if '?' in url else '?'}priority=high"
 
 
 def service_name(url: str) -> str:

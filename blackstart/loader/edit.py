@@ -1,4 +1,4 @@
-"""Sets one value in the text of a YAML document, and leaves the rest of the text as it is.
+"""Sets or deletes one value in the text of a YAML document, and leaves the rest as it is.
 
 A YAML library would reformat the document, so new text is inserted at the parser's positions.
 """
@@ -15,6 +15,7 @@ from ruamel.yaml import YAML
 from ruamel.yaml.events import AliasEvent, CollectionEndEvent, CollectionStartEvent, NodeEvent
 
 from blackstart.loader.document import UnreadableYamlError, read_yaml
+from blackstart.model.site.document import section
 
 Keys = tuple[str, ...]
 _PLAIN = re.compile(r"(?!(yes|no|on|off|y|n)$)\w[\w.@%-]*", re.IGNORECASE | re.ASCII)
@@ -44,10 +45,13 @@ class _Node:
 def set_value(text: str, path: Keys, value: object) -> str:
     """Return a valid document's text with ``value`` at ``path``, whose last keys may be new.
 
-    A list that only gains items is extended in place. Whatever shares an edited value through an
-    anchor keeps the old value. Raises ``UnsupportedLayoutError``.
+    ``None`` deletes the key, and a section that is then empty. A list that only gains items is
+    extended in place. Whatever shares an edited value through an anchor keeps the old value.
+    Raises ``UnsupportedLayoutError``.
     """
     data = read_yaml(text).data
+    while value is None and len(path) > 1 and len(section(data, *path[:-1])) == 1:
+        path = path[:-1]
     if (expected := _with_value(data, path, value)) == data:
         return text
     try:
@@ -78,6 +82,8 @@ def _with_value(data: object, path: Keys, value: object) -> object:
     if not path:
         return value
     mapping = data if isinstance(data, dict) else {}
+    if value is None and len(path) == 1:
+        return {key: item for key, item in mapping.items() if key != path[0]}
     return {**mapping, path[0]: _with_value(mapping.get(path[0]), path[1:], value)}
 
 
@@ -88,16 +94,22 @@ def _edit(text: str, path: Keys, value: object) -> str:
         if not rest or not isinstance(node.data, dict):
             break
         key, rest = rest[0], rest[1:]
+        if value is None and not rest:
+            return _delete(text, node, list(node.data).index(key))
         if key not in node.data:
             added = _with_value(None, rest, value)
             entry = f"{format_flow(key)}: {format_flow(added)}"
             if rest and not node.event.flow_style:  # a new section gets a line for each entry
                 entry = f"{format_flow(key)}:\n  {format_flow(added)[1:-1]}"
+            elif node is root and isinstance(added, list) and not node.event.flow_style:
+                entry = "\n  - ".join([f"{format_flow(key)}:", *map(format_flow, added)])
             return _append(text, node, [entry])
         node = node.values[list(node.data).index(key)]
     else:
         return _edit(separated, path, value)
     value = _with_value(None, rest, value)
+    if isinstance(value, list) and (edited := _edit_item(text, node, value)):
+        return set_value(edited, path, value)
     if isinstance(value, list) and node.data == value[: len(node.values)]:
         return _append(text, node, list(map(format_flow, value[len(node.values) :])))
     old, new = text[node.start : node.end], format_flow(value)
@@ -146,6 +158,33 @@ def _append(text: str, node: _Node, entries: list[str]) -> str:
     if at := text.find("\n", node.end - 1) + 1:
         return text[:at] + lines + newline + text[at:]
     return text + newline + lines
+
+
+def _edit_item(text: str, node: _Node, items: list[object]) -> str | None:
+    """Remove or replace the first item of a block list that differs, so that comments stay."""
+    if not isinstance(node.data, list) or node.event.flow_style or not items:
+        return None
+    for index, child in enumerate(node.values):
+        if items[index : index + 1] == [child.data]:
+            continue
+        if len(items) < len(node.values):
+            return _delete_lines(text, child.start, child.end)
+        return text[: child.start] + format_flow(items[index]) + text[child.end :]
+    return None
+
+
+def _delete_lines(text: str, start: int, end: int) -> str:
+    return text[: text.rfind("\n", 0, start) + 1] + text[end - 1 :].partition("\n")[2]
+
+
+def _delete(text: str, node: _Node, index: int) -> str:
+    """Remove one of several entries from a mapping."""
+    start, end = node.keys[index].start, node.values[index].end
+    if not node.event.flow_style:
+        return _delete_lines(text, start, end)
+    if index:
+        return text[: node.values[index - 1].end] + text[end:]
+    return text[:start] + text[node.keys[1].start :]
 
 
 def _parse(text: str) -> _Node:

@@ -64,6 +64,7 @@ class FindingsPlugin:
         self._chosen = 0
         self._ended = 0
         self._accepted: list[str] = []
+        self._warnings: list[str] = []
         self._names = (
             _names_affected_by_reboots(inventory) if inventory is not None else frozenset()
         )
@@ -113,6 +114,8 @@ class FindingsPlugin:
         self._ended += 1
         if report.failed:
             self._skip_if_accepted(item, report, found)
+        if report.failed and self._file is None:
+            self._xfail_if_warning(report, found)
         return report
 
     def _skip_if_accepted(
@@ -132,6 +135,16 @@ class FindingsPlugin:
         for finding, told in zip(wrong, reasons, strict=True):
             self._accepted.append(f"{finding.check} [{finding.target}]: {finding.problem}; {told}")
 
+    def _xfail_if_warning(self, report: pytest.TestReport, found: list[Finding]) -> None:
+        """Keep a check from failing the run if ``verify`` would only warn of its findings."""
+        if all(finding.severity is Severity.WARNING for finding in found):
+            warnings = [f"{it.check} [{it.target}]: {it.problem}" for it in found if it.problem]
+            report.outcome, report.wasxfail = (
+                "skipped",
+                printable(f"warning: {'; '.join(warnings)}"),
+            )
+            self._warnings += warnings
+
     def _acceptance_reason(self, finding: Finding, today: date) -> str | None:
         """Return the inventory's reason for accepting a finding, or ``None``."""
         if self._inventory is None:
@@ -144,13 +157,18 @@ class FindingsPlugin:
         return None if leave is None else f"accepted until {leave.until}: {leave.reason}"
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """List the accepted findings, and count the shipped checks that did not run."""
+        """List the warnings and accepted findings, and count the shipped checks that did not run."""
         if self._suppressed:
             count = len({finding.check for finding in self._suppressed})
             terminalreporter.write_line(f"UNPROVEN: {SUPPRESSED.problem} ({count} affected)")
-        if self._accepted:
-            terminalreporter.section("accepted in the inventory")
-            for text in self._accepted:
+        lists = {
+            "warnings of checks": self._warnings,
+            "accepted in the inventory": self._accepted,
+        }
+        for title, texts in lists.items():
+            if texts:
+                terminalreporter.section(title)
+            for text in texts:
                 terminalreporter.write_line(printable(text))
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:

@@ -110,6 +110,7 @@ lazy from blackstart.plugin.missing_site import stop_without_site
 lazy from blackstart.plugin.outlook import RunPrecheckPlugin
 lazy from blackstart.plugin.own_reboot import move_own_reboot_last
 lazy from blackstart.plugin.pending_reboots import PendingRebootPlugin
+lazy from blackstart.plugin.removed_services import without_removed_services
 lazy from blackstart.plugin.service_source import ServiceLister
 lazy from blackstart.plugin.tally import DrillSummaryPlugin
 lazy from blackstart.plugin.targets import describe_planned_drill
@@ -266,6 +267,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     # `blackstart schedule` passes these.
     group.addoption("--of-schedule", default="", help=SUPPRESS)
+    group.addoption("--run-id", default="", help=SUPPRESS)
     group.addoption("--outlook", help=SUPPRESS)
     group.addoption("--outlook-at", type=float, help=SUPPRESS)
     add_options(group)
@@ -527,6 +529,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate a drill for each consenting target, and a check for each guest or server."""
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
     is_real = SIMULATED not in stash and TWINS not in stash
+    if metafunc.definition.get_closest_marker("drill") and _reads_real_site(metafunc):
+        stash[INVENTORY] = without_removed_services(metafunc.config, stash[INVENTORY])
     if check and INVENTORY in stash and is_real and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])
     if check and "guest" in metafunc.fixturenames and not is_provided_by_user(metafunc, "guest"):
@@ -540,6 +544,15 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     )
     parametrize_batches(metafunc)
     parametrize_restores(metafunc, lambda: _inventory_of(metafunc.config))
+
+
+def _reads_real_site(metafunc: pytest.Metafunc) -> bool:
+    """Return whether this run's drills, or their plans, will contact the user's own hosts."""
+    options, inventory = metafunc.config.option, metafunc.config.stash.get(INVENTORY, None)
+    if inventory is None or inventory.rack or options.simulated or options.twin:
+        return False
+    is_run = (options.arm == inventory.site or options.plan) and not options.collectonly
+    return bool(is_run) and not overrides_site_fixtures(metafunc)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -35,7 +35,7 @@ lazy from blackstart.reports.drill.terminal import (
 )
 lazy from blackstart.ui.console import EscapingConsole
 lazy from blackstart.ui.status import StatusLine
-lazy from blackstart.ui.terminal import LABEL_WIDTH, format_line, print_line
+lazy from blackstart.ui.terminal import LABEL_WIDTH, format_line, print_line, terminal_width
 
 DISPLAY: pytest.StashKey[TerminalOutputPlugin] = pytest.StashKey()
 LOG = pytest.StashKey[Path]()
@@ -85,6 +85,8 @@ class TerminalOutputPlugin:
         if self._terminal is None:
             self.write_plain(format_line(label, text).rstrip())
             return
+        if "COLUMNS" not in os.environ:  # rich would ask the streams that pytest has redirected
+            self._console.width = terminal_width(self._terminal)
         is_time = label[:1].isspace()
         with self.without_status():
             self._end_pytest_line()

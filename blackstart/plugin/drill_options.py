@@ -24,6 +24,7 @@ lazy from blackstart.model.results.pending_reboot import PendingReboot
 lazy from blackstart.model.values.durations import parse_duration
 lazy from blackstart.plugin.identity import choose_name, identify, recorded_names
 lazy from blackstart.plugin.own_reboot import PytestHandOver, is_resumable
+lazy from blackstart.plugin.removed_services import describe_removals
 lazy from blackstart.reports.drill.previous_times import past_drills
 
 WAIVED = pytest.StashKey[Mapping[str, str]]()
@@ -65,7 +66,7 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         schedule=schedule,
         test=item.nodeid,
         test_id=identify(item).node_id,
-        run_id=_run_id(config),
+        run_id=run_id_of(config),
         has_user_code=runs_user_code(item.session),
         named=is_selected_by_name(config, item.name.partition("[")[0]),
         settings=settings.checked_settings(item.session),
@@ -74,14 +75,15 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         use_consent=partial(use_consent, config, item.nodeid) if is_preview else None,
         unsupported_command=partial(unsupported_command, config),
         pending_reboot=item.stash.get(PENDING_REBOOT, None),
+        removals=describe_removals(config),
         allow_self=config.getoption("allow_self"),
         hand_over=PytestHandOver(item) if is_resumable(item) else None,
     )
 
 
-def _run_id(config: pytest.Config) -> str:
+def run_id_of(config: pytest.Config) -> str:
     """Return the ID of this pytest run, which all workers of pytest-xdist share."""
-    shared_id = getattr(config, "workerinput", {}).get("testrunuid")
+    shared_id = config.getoption("run_id") or getattr(config, "workerinput", {}).get("testrunuid")
     return config.stash.setdefault(_RUN_ID, shared_id or uuid4().hex)
 
 

@@ -62,4 +62,4 @@ def _describe(error: BaseException) -> str:
     if isinstance(error, BlackstartError):
         return str(error)
     judgement = judge_error(error, "")
-    return ": ".join((*judgement.evidence, judgement.reason))
+    return ": ".join((*judgement.evidence[:1], judgement.reason))

@@ -12,6 +12,7 @@ from blackstart.errors import BlackstartError, Unproven
 from blackstart.model.site.inventory import Inventory
 from blackstart.plugin.outcome import EXIT_CODES
 from blackstart.plugin.publishing import PUBLISHING
+from blackstart.plugin.removed_services import removed_services
 from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.targets import target_of
 from blackstart.reports.drill.allure_logger import discard_further_results
@@ -61,6 +62,7 @@ class PytestHandOver:
             schedule=config.getoption("of_schedule"),
             is_unattended=config.getoption("unattended"),
             is_published=not config.getoption("no_report"),
+            removed=removed_services(config),
         )
 
     def announce(self, node: str, due: datetime) -> list[str]:

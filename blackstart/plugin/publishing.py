@@ -27,11 +27,13 @@ from blackstart.runtime.directories import (
 from blackstart.runtime.shipped import resolve_shipped
 lazy from blackstart.loader.site_directory import find_project_results
 lazy from blackstart.model.site.inventory import Inventory
+lazy from blackstart.plugin.drill_options import run_id_of
 lazy from blackstart.reports.drill.allure_logger import MaskingFileLogger
 lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
 lazy from blackstart.verify.automation.drill_run import DrillRun
 lazy from blackstart.verify.automation.notify import (
     list_journal_files,
+    list_new_journals,
     notify_about_drills,
     send_with_heartbeat,
 )
@@ -93,6 +95,7 @@ class PublishingPlugin:
         self.users_allure_directory: str | None = getattr(options, "allure_report_dir", None)
         self._run: DrillRun | None = None
         self._earlier_journals: frozenset[Path] = frozenset()
+        self._run_id = ""
         self._has_drills = False
         self._is_idle = False
         self._exit_code: int = pytest.ExitCode.INTERNAL_ERROR
@@ -151,7 +154,7 @@ class PublishingPlugin:
         """Begin the run, and prepare its log and Allure's results if a drill is about to run."""
         config = session.config
         drills = [item for item in session.items if item.get_closest_marker("drill")]
-        self._has_drills = bool(drills)
+        self._has_drills, self._run_id = bool(drills), run_id_of(config)
         self._is_idle = config.stash.get(IS_IDLE, False)
         if self._options.drill_log:
             config.stash[LOG] = config.invocation_params.dir / self._options.drill_log
@@ -199,8 +202,8 @@ class PublishingPlugin:
         is_real = self._kind is SiteKind.REAL
         with using_directories(SiteDirectories(self._find_results())), suppress(KeyboardInterrupt):
             if is_real and self._options.unattended and self._has_drills:
-                earlier = self._earlier_journals
-                notify_about_drills(self._inventory, self._drills, earlier, self._exit_code)
+                journals = list_new_journals(self._drills, self._earlier_journals, self._run_id)
+                notify_about_drills(self._inventory, self._drills, journals, self._exit_code)
             run.publish(with_allure=self._can_run_allure())
         sys.stdout.flush()
 

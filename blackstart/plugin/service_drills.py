@@ -19,6 +19,7 @@ from blackstart.plugin.targets import (
     is_selected_by_name,
     suggest_consent,
 )
+lazy from blackstart.drills.safety.site_lock import describe_site_lock
 lazy from blackstart.model.faults.parameters import UNITS
 lazy from blackstart.model.faults.table import SHIPPED
 lazy from blackstart.model.hypervisors.guest_access import (
@@ -38,6 +39,7 @@ lazy from blackstart.observe.services.report import (
     untried_services,
 )
 lazy from blackstart.plugin.display import DISPLAY
+lazy from blackstart.plugin.removed_services import describe_removals, removed_services
 lazy from blackstart.plugin.service_ids import (
     could_be_selected,
     id_for_name,
@@ -132,6 +134,8 @@ class ServiceDrillsPlugin:
                 metafunc.parametrize(SERVICE_FIXTURE, parameters, indirect=True)
                 return
             reason = f"`units: all` finds no service for {fault} on {', '.join(wanted)}"
+            if not any("all" in names for names in wanted.values()):
+                reason = describe_removals(self._config) or reason
         elif reason is None:
             reason = NO_UNITS.format(fault=fault)
             reason += f"; {NOT_NAMED}" if self._source.consent_assumed else ""
@@ -177,7 +181,9 @@ class ServiceDrillsPlugin:
             else:
                 selection.services[host] = services
                 excluded = self._source.excluded_units(host, fault)
-                selection.choices[host] = choose(services, wanted[host], fault, excluded)
+                removed = removed_services(self._config).units.get(host, ())
+                names = [name for name in wanted[host] if name not in removed]
+                selection.choices[host] = choose(services, names, fault, excluded)
         if "units" in self._config.stash.get(SETTINGS, {}):
             self._narrow_setting(fault, selection, next(iter(wanted.values())))
         for host, choice in selection.choices.items():
@@ -186,9 +192,12 @@ class ServiceDrillsPlugin:
                 pytest.param(service.target_on(host), id=id_for_service(services, service))
                 for service in choice.chosen
             )
+            # Another drill may be keeping the service stopped.
+            locked = describe_site_lock(self._inventory.site) if choice.errors else ""
             selection.parameters += (
                 pytest.param(
-                    UnresolvedServiceParameter(host, Refusal([text])), id=id_for_name(host, name)
+                    UnresolvedServiceParameter(host, Refusal([locked or text])),
+                    id=id_for_name(host, name),
                 )
                 for name, text in choice.errors.items()
             )

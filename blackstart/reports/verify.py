@@ -5,13 +5,11 @@ expected downtime, what could not be read, what is new, and the next command. Ea
 has one labelled line, so the output can be searched with ``grep`` and read without colour.
 """
 
-import json
-import re
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from typing import Any
 
 from rich.cells import cell_len
@@ -37,6 +35,7 @@ from blackstart.model.results.monitor_results import CHECK as MONITORS_AGREE
 from blackstart.model.results.monitor_results import READABLE, STAYS_UP
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import RESULT_FORMAT, ObservedBoot
+from blackstart.model.site.consent_hint import accept_command
 from blackstart.model.values.printable import printable
 from blackstart.model.values.text import count, join_first
 from blackstart.predict.forecast import report as forecast
@@ -109,7 +108,6 @@ def group_by_cause(
     return tuple(result)
 
 
-ACCEPTED_FOR = timedelta(days=30)
 _IMPACTS = {
     "boot": "something would not start",
     "delay": "startup would be delayed",
@@ -186,10 +184,10 @@ def explain_finding(finding: Mapping[str, Any], taken_at: str) -> Iterator[tuple
         kept = finding["accepted"]
         yield "accepted", f"until {kept['until']}: {kept['reason']}"
     elif _should_offer_acceptance(finding):
-        for entry in acceptance_entries(
-            finding["check"], finding["target"], finding.get("items", ())
-        ):
-            yield "accept:", entry
+        yield (
+            "accept",
+            accept_command(finding["check"], finding["target"], finding.get("items", ())),
+        )
 
 
 def _should_offer_acceptance(finding: Mapping[str, Any]) -> bool:
@@ -199,19 +197,6 @@ def _should_offer_acceptance(finding: Mapping[str, Any]) -> bool:
         return finding["verdict"] in (Verdict.FAIL, Verdict.UNPROVEN)
     # An entry without an item would hide every later loss too; a path can be tolerated alone.
     return finding["verdict"] == Verdict.FAIL and not finding.get("path")
-
-
-def acceptance_entries(check: str, target: str, items: Sequence[str]) -> Iterator[str]:
-    """Yield the lines for the inventory's ``accept:`` that cover a finding, one for each item."""
-    until = (datetime.now(UTC) + ACCEPTED_FOR).date()
-    for item in items or [""]:
-        named = f"target: {_yaml_text(target)}" + (f", item: {_yaml_text(item)}" if item else "")
-        yield f"- {{check: {check}, {named}, reason: known, until: {until}}}"
-
-
-def _yaml_text(text: str) -> str:
-    is_plain = re.fullmatch(r"(?!(true|false|null)$)[a-z/][\w./@-]*", text)
-    return text if is_plain else json.dumps(text, ensure_ascii=False)
 
 
 def _finding_to_json(number: int, finding: Finding) -> dict[str, Any]:
@@ -615,8 +600,7 @@ class _FindingFormatter:
                 yield "", f"  {note}", ""
         has_room = self.limits.rows is None or (self.limits == ROOMS[0] and len(finding.items) < 3)
         if is_blocker and has_room and finding.items and not (finding.notes or self.report.hosts):
-            for entry in acceptance_entries(finding.check, finding.target, finding.items):
-                yield "", f"  or under accept: {entry}", ""
+            yield "", f"  or: {accept_command(finding.check, finding.target, finding.items)}", ""
 
     def _fix_lines(self, fix: str, number: int, *, is_blocker: bool) -> list[str]:
         """Return the lines with a fix, or a pointer to ``explain`` for a warning's long one.

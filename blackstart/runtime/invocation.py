@@ -24,10 +24,13 @@ TAKEN_BY: Mapping[str, frozenset[str]] = {
         {
             *("addresses", "doctor", "drill", "explain", "findings", "graph", "halt", "history"),
             *("incidents", "look", "power", "recover", "rehearse", "resume", "verify", "watch"),
-            *("inventory allow", "inventory sudo-password"),
+            *("inventory accept", "inventory allow", "inventory power-returns"),
+            *("inventory sudo-password", "inventory tolerate", "status"),
         }
     ),
-    "drills": frozenset({"findings", "graph", "history", "power", "recover", "report", "verify"}),
+    "drills": frozenset(
+        {"findings", "graph", "history", "power", "recover", "report", "status", "verify"}
+    ),
 }
 """The commands that accept each of these options."""
 _given: dict[str, str] = {}
@@ -103,6 +106,11 @@ def blackstart_command(arguments: str, **options: str | Path | None) -> str:
 def sudo_password_command(host: str) -> str:
     """Return the command that stores a host's sudo password for runs without a terminal."""
     return blackstart_command(f"inventory sudo-password {shlex.quote(host)}")
+
+
+def merge_command(inventory: str) -> str:
+    """Return the command that brings an inventory up to date with its hosts."""
+    return blackstart_command(f"discover --merge {shlex.quote(inventory)}")
 
 
 def _has_default_site() -> bool:

@@ -131,6 +131,8 @@ def begin_entry(
         "unattended": options.unattended,
         "unwatched": not (options.watched or options.unattended),
         "inventory": inventory_file(),
+        "schedule": options.schedule,
+        "removals": options.removals,
         "waived": dict(options.waive),
         "pending_reboot": options.pending_reboot and options.pending_reboot.model_dump(mode="json"),
     }

@@ -29,6 +29,9 @@ MAX_REASON = 2000
 MAX_SUMMARY = 160
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _DETAIL = re.compile(r"\+ (where|and) .*|assert False")
+MAX_DIFF_LINES = 12
+_DIFF = re.compile(r"^  $\n(?:^  .*\n?)+", re.MULTILINE)
+"""Matches pytest's comparison of two values, which follows a line of two spaces."""
 _NESTED_DETAIL = re.compile(r" *\+ {3,}(where|and) ")
 """Matches pytest's explanation of a value that is part of another explanation."""
 _LIBRARIES = (f"{PACKAGE}/", sysconfig.get_path("stdlib"), sysconfig.get_path("purelib"), "<")
@@ -107,18 +110,25 @@ def is_interruption(error: BaseException) -> bool:
 
 
 def judge_error(error: BaseException, target: str) -> Judgement:
-    """Return a failure for a failed assertion, and an unproven judgement for any other error."""
+    """Return a failure for a failed assertion, and an unproven judgement for any other error.
+
+    Its evidence is the place in the user's code, and then pytest's comparison of the values.
+    """
     if isinstance(error, DrillAborted):
         verdict = Verdict.FAIL if error.harm else Verdict.UNPROVEN
         return Judgement(name=error.name, target=error.target, verdict=verdict, reason=str(error))
-    reason = _as_one_line(mask(_COLOUR.sub("", _describe(error))))
-    reason = reason.encode(errors="backslashreplace").decode()
+    text = mask(_COLOUR.sub("", _describe(error))).encode(errors="backslashreplace").decode()
+    reason = _as_one_line(_DIFF.sub("", text))
+    place = () if isinstance(error, UnsupportedCommand) else _user_locations(error)[-1:]
+    diff = [
+        line[2:] for block in _DIFF.findall(text) for line in block.splitlines() if line.strip()
+    ]
     return Judgement(
         name=EngineVerdictReason.SCENARIO,
         target=target,
         verdict=Verdict.FAIL if is_failure(error) else Verdict.UNPROVEN,
         reason=reason if len(reason) <= MAX_REASON else f"{reason[:MAX_REASON]}...",
-        evidence=() if isinstance(error, UnsupportedCommand) else _user_locations(error)[-1:],
+        evidence=(*place, *(line[:MAX_SUMMARY] for line in diff[:MAX_DIFF_LINES])) if place else (),
     )
 
 

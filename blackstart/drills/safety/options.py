@@ -13,6 +13,7 @@ from blackstart.drivers.base import SiteDrivers
 from blackstart.model.faults.parameters import Value
 from blackstart.model.results.finding import Finding
 from blackstart.model.results.verdict import Judgement
+from blackstart.model.site.removed_services import RemovedServices
 from blackstart.model.values.observed import Record
 from blackstart.observe.hoststate.model import HostState
 from blackstart.predict.forecast.model import PastDrill
@@ -95,6 +96,7 @@ class RunSettings(Record):
         drills_option: The value of ``--drills`` in printed commands.
         allure_directory: The value of ``--alluredir``, if any.
         schedule: The name of the schedule that started the run, if any.
+        removed: What the run has left out of the inventory.
     """
 
     directory: Path
@@ -105,6 +107,7 @@ class RunSettings(Record):
     schedule: str
     is_unattended: bool
     is_published: bool
+    removed: RemovedServices = RemovedServices()
 
 
 class RebootHandOver(Protocol):
@@ -163,6 +166,7 @@ class DrillOptions:
     - ``unsupported_command``: returns the error of a test's command that the simulation lacks.
     - ``past_drills``: returns the latest real drills of a site, oldest first.
     - ``pending_reboot``: the updates that await the drill's reboot, if they were read.
+    - ``removals``: names the declared services that no longer exist, and the remedy.
     - ``allow_self``: the fault may affect the machine that runs blackstart.
     - ``hand_over``: set if the scenario can continue after a reboot of that machine.
     """
@@ -198,6 +202,7 @@ class DrillOptions:
     unsupported_command: Callable[[], Exception | None] = lambda: None
     run_id: str = ""
     pending_reboot: PendingReboot | None = None
+    removals: str = ""
     allow_self: bool = False
     hand_over: RebootHandOver | None = None
 

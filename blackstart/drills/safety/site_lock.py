@@ -57,8 +57,7 @@ def _acquire_lock(held: ExitStack, path: Path, stop: str) -> int:
         # Closing is not enough: a child that another thread is starting shares the descriptor.
         held.callback(fcntl.flock, file, fcntl.LOCK_UN)
     except BlockingIOError:
-        by = f"lease: site {path.stem} is locked by {_describe_holder(path)}"
-        raise Refusal([f"{by}; wait for that run to finish, or stop it: {stop}"]) from None
+        raise Refusal([_describe_refusal(path, stop)]) from None
     except OSError as error:
         raise UsageError(unwritable_state_message(path, error)) from error
     return file
@@ -73,6 +72,17 @@ def is_drill_running(site: str) -> bool:
     except OSError as error:
         return isinstance(error, BlockingIOError)
     return False
+
+
+def describe_site_lock(site: str) -> str:
+    """Return why a drill would be refused while another one is running; empty if none is."""
+    path = machine_directory() / f"{site}.json"
+    return _describe_refusal(path, blackstart_command("halt")) if is_drill_running(site) else ""
+
+
+def _describe_refusal(path: Path, stop: str) -> str:
+    by = f"lease: site {path.stem} is locked by {_describe_holder(path)}"
+    return f"{by}; wait for that run to finish, or stop it: {stop}"
 
 
 def can_lock_site(site: str, directory: Path) -> bool:

@@ -19,7 +19,8 @@ and the verdict is that of the ``drill.fault`` block, not of its test. Format 3 
 a reboot and the factor of scaled budgets, and marks late recoveries and what is not applicable.
 Format 4 marks a drill that ran on the machine that it affected, and may span its reboot.
 Format 5 has doubts among the differences of a host, where format 4 has warnings. It also has
-the updates that awaited a reboot, and the kernels before and after it."""
+the updates that awaited a reboot, the kernels before and after it, the schedule that started the
+drill, and the declared services that had been removed."""
 MEASURED = "judgement.measured"
 """The name of the journal step that records a judgement's ``measured_s``."""
 

@@ -1,8 +1,8 @@
 """Build the ``blackstart inventory allow`` command that gives a host the consent it lacks."""
 
 import shlex
-from collections.abc import Mapping
-from datetime import date, timedelta
+from collections.abc import Iterable, Mapping
+from datetime import UTC, date, datetime, timedelta
 
 from blackstart.model.faults.parameters import BY_NAME, UNITS, Value, is_at_least
 from blackstart.model.faults.table import kind_of
@@ -11,6 +11,7 @@ from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
 
 SUGGESTED_TERM = timedelta(days=365)
+EXCEPTION_TERM = timedelta(days=30)
 
 
 def consent_command(
@@ -71,3 +72,20 @@ def first_reboot_hint(inventory: Inventory, today: date) -> str | None:
     node = min(nodes, key=lambda name: inventory.nodes[name].role == "nas")
     command = consent_command(inventory, node, "reboot", {}, today)
     return f"to allow a reboot of {node}, run: {command}"
+
+
+def accept_command(
+    check: str, target: str, items: Iterable[str] = (), term: timedelta = EXCEPTION_TERM
+) -> str:
+    """Return the command that accepts a finding, or only these of its items, for a while."""
+    return _exception_command(term, "accept", check, target, *(f"--item={item}" for item in items))
+
+
+def tolerate_command(path: str) -> str:
+    """Return the command that tolerates a loss for a month."""
+    return _exception_command(EXCEPTION_TERM, "tolerate", path)
+
+
+def _exception_command(term: timedelta, *arguments: str) -> str:
+    until = datetime.now(UTC).date() + term
+    return blackstart_command(f"inventory {shlex.join(arguments)} --reason known --until {until}")

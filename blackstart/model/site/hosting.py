@@ -5,8 +5,11 @@ a Compose project), and with ``runs:`` on the host, for a service that has no su
 """
 
 from collections.abc import Iterable
+from urllib.parse import urlsplit
 
 from blackstart.model.faults.table import kind_of
+from blackstart.model.site.inventory import Service
+from blackstart.model.values.ip_addresses import canonical_address
 lazy from blackstart.model.site.consent_entry import Consent
 lazy from blackstart.model.site.inventory import HostService, Inventory, NameServer
 
@@ -117,3 +120,9 @@ def _sorted_names(names: Iterable[str | None]) -> list[str]:
 def node_of(inventory: Inventory, machine: str) -> str:
     """Return the node that a guest runs on, and any other name unchanged."""
     return inventory.guests[machine].node if machine in inventory.guests else machine
+
+
+def endpoint_of(service: Service) -> tuple[str, int]:
+    """Return the address or name, and the port, at which a service is probed."""
+    url = urlsplit(service.http or f"//{service.tcp}")
+    return canonical_address(url.hostname or ""), url.port or (443 if url.scheme == "https" else 80)

@@ -35,6 +35,8 @@ def render_comparison(
         for kind, new in find_missing_entries(found, declared).items()
         for line in _render_section(kind, new)
     ]
+    for project, added in find_new_services(found, declared).items():
+        lacking.append(f"# compose.{project}.services: {', '.join(added)}")
     lacking += _describe_unmentioned(hosts, found, declared, source)
     services = [*_describe_undeclared_services(found, declared, same)]
     name = one_line(file)
@@ -68,6 +70,17 @@ def find_missing_entries(found: Inventory, declared: Inventory) -> dict[tuple[st
     same = _InventoryNameMapper(found, declared)
     every = {kind: _missing_entries(kind, found, declared, same) for kind in _KINDS}
     return {kind: new for kind, new in every.items() if new}
+
+
+def find_new_services(found: Inventory, declared: Inventory) -> dict[str, list[str]]:
+    """Return the services that each declared Compose project runs, but does not list."""
+    projects = _compose_entries(found, _InventoryNameMapper(found, declared))
+    running = {key: body["services"] for key, _, body in projects}
+    return {
+        name: added
+        for key, name, body in _compose_entries(declared, str)
+        if (added := [item for item in running.get(key, ()) if item not in body["services"]])
+    }
 
 
 class _InventoryNameMapper:

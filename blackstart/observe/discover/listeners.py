@@ -1,10 +1,10 @@
 """Compare the ports on which the discovered hosts listen with the declared services."""
 
 from collections.abc import Iterator
-from urllib.parse import urlsplit
 
-from blackstart.model.site.inventory import Inventory, Service
-from blackstart.model.values.ip_addresses import bracket_ipv6, canonical_address, family
+from blackstart.model.site.hosting import endpoint_of
+from blackstart.model.site.inventory import Inventory
+from blackstart.model.values.ip_addresses import bracket_ipv6, family
 from blackstart.observe.discover.hosts import DiscoveredHost, DiscoveredHosts
 from blackstart.observe.discover.services import service_ports
 
@@ -13,7 +13,7 @@ def undeclared_ports(name: str, host: DiscoveredHost, declared: Inventory) -> li
     """Return the ports of the host ``name`` that no declared service uses."""
     used = set()
     for service in declared.services.values():
-        address, port = _endpoint_of(service)
+        address, port = endpoint_of(service)
         if service.host == name or address in host.addresses:
             used.add(port)
     return [port for port in service_ports(host) if port not in used]
@@ -23,7 +23,7 @@ def describe_closed_services(hosts: DiscoveredHosts, declared: Inventory) -> Ite
     """Yield a comment for each declared service whose host was read, and lacks its port."""
     machines = declared.nodes | declared.guests
     for name, service in declared.services.items():
-        address, port = _endpoint_of(service)
+        address, port = endpoint_of(service)
         if not family(address) and service.host in machines:
             address = str(machines[service.host].address)
         for host in hosts.found:
@@ -33,8 +33,3 @@ def describe_closed_services(hosts: DiscoveredHosts, declared: Inventory) -> Ite
             if not any(item.port == port and item.address in ("", address) for item in listeners):
                 yield f"#   services.{name}: nothing listens on {bracket_ipv6(address)}:{port}"
                 break
-
-
-def _endpoint_of(service: Service) -> tuple[str, int]:
-    url = urlsplit(service.http or f"//{service.tcp}")
-    return canonical_address(url.hostname or ""), url.port or (443 if url.scheme == "https" else 80)

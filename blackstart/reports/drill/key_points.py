@@ -114,12 +114,13 @@ def remarks_on_test(summary: DrillSummary) -> Iterator[str]:
 
 
 def setup_warnings(recorded: RecordedDrill, summary: DrillSummary) -> list[str]:
-    """Return the warnings about unmatched exclusions, and about how a reboot command ended."""
+    """Return the warnings about the inventory, and about how a reboot command ended."""
     guards = (entry.data for entry in recorded.journal.of("guard.answer"))
     approvals = (result for result in guards if not result.get("refusal"))
     remarks = (result.get("because") for result in approvals if result["guard"] == "consent")
     endings = (item.reason for item in summary.invariants if item.name == REBOOT_COMMAND_WARNING)
-    return [*dict.fromkeys(filter(None, remarks)), *endings]
+    removals = recorded.begin_entry.data.get("removals")
+    return [*dict.fromkeys(filter(None, (removals, *remarks))), *endings]
 
 
 def warnings_of(summary: DrillSummary) -> Iterator[str]:

@@ -92,7 +92,7 @@ def lines(
     details = [line for line in _detail_lines(recorded, summary) if line.cause not in reported]
     outcome = _describe_recovery(recorded, summary) if rows else _describe_outcome(summary)
     if error := _only_error_in_simulation(summary):
-        outcome = ": ".join((*error.evidence, error.reason))
+        outcome = ": ".join((*error.evidence[:1], error.reason))
     if warnings := sum(line.label == "warning" for line in details):
         outcome += f"; {count(warnings, 'warning')}"
     return [
@@ -300,14 +300,17 @@ def _problem_lines(recorded: RecordedDrill, summary: DrillSummary) -> Iterator[L
     if _only_error_in_simulation(summary):
         wrong = []
     by_reason: dict[tuple[Verdict, str, str], list[str]] = {}
+    diffs: dict[str, tuple[str, ...]] = {}
     shown = _first_of_each_invariant(wrong)
     for item in shown:
         key = item.verdict, item.problem, item.fix
-        places = item.evidence if item.name == EngineVerdictReason.SCENARIO else ()
+        evidence = item.evidence if item.name == EngineVerdictReason.SCENARIO else ()
+        places, diffs[item.problem] = evidence[:1], evidence[1:]
         name = with_plain_name(f"{item.name} [{item.target}]")
         by_reason.setdefault(key, []).append(" at ".join((name, *places)))
     for (verdict, problem, fix), names in by_reason.items():
         yield LabelledOutputLine(verdict.value, f"{', '.join(names)}: {problem}")
+        yield from (LabelledOutputLine("", f"  {line}") for line in diffs[problem])
         if fix:
             yield from (LabelledOutputLine("", line) for line in fix_lines(fix))
     if (more := len(wrong) - len(shown)) > 0:

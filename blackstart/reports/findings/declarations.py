@@ -3,11 +3,11 @@
 import re
 from collections.abc import Collection, Mapping
 from typing import Any
-from urllib.parse import urlsplit
 
 from blackstart.model.results.dhcp_results import OFFERED_DNS, OFFERED_ROUTES
 from blackstart.model.results.finding import OFFER_CAME_BACK, SERVICE_ANSWERS
-from blackstart.model.site.inventory import Inventory, Service
+from blackstart.model.site.hosting import endpoint_of
+from blackstart.model.site.inventory import Inventory
 from blackstart.reports.findings.tracked_finding import TrackedFinding
 
 SECTIONS = {
@@ -65,14 +65,9 @@ def is_explained_by(key: tuple[str, str], lost: Collection[str], inventory: Inve
 def _item_pattern(section: str, name: str, entry: Any) -> str:
     """Return a pattern for the paths, below its host, of the losses that take an entry down."""
     if section == "services":
-        return rf"(ports|answers)/{_port(entry)}/tcp\b.*"
+        return rf"(ports|answers)/{endpoint_of(entry)[1]}/tcp\b.*"
     if section == "dns":
         return r"(ports|answers)/53/udp\b.*"
     if section == "mounts":
         return rf"(network_)?mounts{re.escape(str(entry.path))}"
     return rf"(containers|podman)/{re.escape(name)}/.+" if section == "compose" else ""
-
-
-def _port(service: Service) -> int:
-    url = urlsplit(service.http or f"//{service.tcp}")
-    return url.port or (443 if url.scheme == "https" else 80)

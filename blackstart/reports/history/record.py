@@ -26,6 +26,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.model.values.observed import Record
 from blackstart.predict.forecast.model import ForecastCalibration, ForecastScore
 from blackstart.reports.drill.twin_drills import twin_drill_directories
+from blackstart.reports.history.running import find_running_drill
 from blackstart.runtime.redaction import mask_record
 lazy from blackstart.predict.forecast.scoring import summarise_accuracy
 lazy from blackstart.reports.drill.budget import TimeBudget, applied_budget
@@ -339,7 +340,7 @@ class DrillHistory(Record):
     ``unreadable`` names the drills that cannot be read, and why. ``missed`` has the scheduled runs
     of the last 90 days that never began. ``forecasts``, oldest first, record blackstart's own
     accuracy and do not affect the site's verdict. Neither do ``twins``, the twin drills, which have
-    no recovery times.
+    no recovery times. The drill that is ``running`` is in no other field.
     """
 
     site: str
@@ -349,6 +350,7 @@ class DrillHistory(Record):
     missed: tuple[MissedScheduledRun, ...] = ()
     forecasts: tuple[ForecastedDrill, ...] = ()
     twins: tuple[ScenarioHistory, ...] = ()
+    running: str = ""
 
     @property
     def failed_twins(self) -> tuple[ScenarioHistory, ...]:
@@ -425,7 +427,9 @@ STORED_DRILLS = {
 
 def history(inventory: Inventory, drills: Path, today: date) -> DrillHistory:
     """Read the past drills of a site, and find the consents valid today that no drill has used."""
-    stored = STORED_DRILLS[SiteKind.REAL].read(path.parent for path in journal.journals(drills))
+    running = find_running_drill(drills, inventory.site)
+    directories = (path.parent for path in journal.journals(drills) if path.parent != running)
+    stored = STORED_DRILLS[SiteKind.REAL].read(directories)
     twins = STORED_DRILLS[SiteKind.TWIN].read(twin_drill_directories(drills))
     found = drills_of_site(stored.values(), inventory.site)
     twin_lines = group_by_scenario(drills_of_site(twins.values(), inventory.site), inventory.nodes)
@@ -447,6 +451,7 @@ def history(inventory: Inventory, drills: Path, today: date) -> DrillHistory:
             if drill.score is not None and drill.score.scored_count
         ),
         twins=tuple(line.model_copy(update={"flaky": False}) for line in twin_lines),
+        running=running.name if running else "",
     )
 
 

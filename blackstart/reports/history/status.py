@@ -72,6 +72,7 @@ class StoredSiteStatus:
         services: By host, since when each of its services has been seen running.
         stale_after: When the watch's next run counts as missed.
         last: The latest run of ``verify``, which has the clusters.
+        watch_due: When the watch runs next.
     """
 
     inventory: Inventory
@@ -89,6 +90,7 @@ class StoredSiteStatus:
     services: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
     stale_after: datetime | None = None
     last: VerifyResult | None = None
+    watch_due: datetime | None = None
 
     @cached_property
     def standing(self) -> DrillHistory:
@@ -165,6 +167,8 @@ class StoredSiteStatus:
 
         That summary claims no more than the least thoroughly tested host justifies.
         """
+        if self.history.running:
+            return StatusHeadline(UNPROVEN, "RUNNING", "A drill is running", self.history.running)
         if self.problems:
             return self.problems[0]
         methods = [host.deciding_test_method for host in self.hosts]

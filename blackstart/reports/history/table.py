@@ -167,6 +167,8 @@ def forecast_warnings(history: DrillHistory) -> Iterator[str]:
 
 
 def _summarise_latest_results(history: DrillHistory) -> str:
+    if history.running and not history.lines:
+        return "the first one is running"
     if not history.lines:
         return f"there are none yet; plan one with: {blackstart_command('drill --plan')}"
     wrong = sum(line.verdict is not Verdict.PASS for line in history.lines)
@@ -254,6 +256,8 @@ def undrilled_faults(history: DrillHistory) -> Mapping[str, str]:
 def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
     """Return the lines below the table, by label."""
     return {
+        "running": [f"{history.running}; follow it: {blackstart_command('status --wait')}"]
+        * bool(history.running),
         "failed": list(_describe_drills_with_verdict(history, Verdict.FAIL)),
         "slower": [
             f"{line.scenario}: {text} ({line.newest_decided_drill.drill})"
@@ -273,7 +277,8 @@ def _remarks_by_label(history: DrillHistory) -> Mapping[str, list[str]]:
             for line in sorted(history.twins, key=lambda it: WORST_FIRST.index(it.verdict))
         ],
         "missed": [f"{it.schedule}, {it.seen:%Y-%m-%d}: {it.why}" for it in history.missed],
-        "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()],
+        "never drilled": [f"{name}: {it}" for name, it in undrilled_faults(history).items()]
+        * (not history.running),
         "cannot be read": list(history.unreadable),
     }
 

@@ -4,6 +4,7 @@ import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import filterfalse
 from pathlib import Path
 
 from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
@@ -76,7 +77,11 @@ def compose_drill_message(
     room = max(TITLE - len(f"{verdict} {site}: {start}{end}"), MIN_REASON)
     headline = start + shorten(_headline(first, summary), room) + end
     lines += (f"slower: {item}" for item in slower)
-    return compose_message(verdict, site, headline, [*lines, *more])
+    return compose_message(verdict, site, headline, [*lines, *more], word=_word_for(summary))
+
+
+def _word_for(summary: DrillSummary) -> str:
+    return "REFUSED" if summary.refused else summary.verdict.upper()
 
 
 def _has_failed_itself(summary: DrillSummary) -> bool:
@@ -84,10 +89,10 @@ def _has_failed_itself(summary: DrillSummary) -> bool:
 
 
 def compose_message(
-    verdict: Verdict, site: str, headline: str, lines: Sequence[str] = ()
+    verdict: Verdict, site: str, headline: str, lines: Sequence[str] = (), *, word: str = ""
 ) -> Notification:
     """Build a notification, with a short title and lines; indented causes and fixes stay whole."""
-    title = shorten(f"{verdict.upper()} {site}: {headline}", TITLE)
+    title = shorten(f"{word or verdict.upper()} {site}: {headline}", TITLE)
     body = (shorten(line, None if line.startswith(" ") else LINE) for line in lines)
     return Notification(verdict, title, "\n".join(body))
 
@@ -98,7 +103,7 @@ def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
         return str(summary.several)
     if summary.refused:
         waiting = "; an update is waiting" * bool(summary.pending_reboot)
-        return f"refused, so {describe_no_change(has_user_code=summary.user_code)}{waiting}"
+        return f"{describe_no_change(has_user_code=summary.user_code)}{waiting}"
     guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
     if guests and summary.verdict is Verdict.PASS:
         return f"restored and tested {', '.join(guests)}"
@@ -111,7 +116,7 @@ def _describe_drill(
     """Yield a drill's lines, without the causes that are already ``listed``, and add its own."""
     causes = _causes_and_fixes(recorded, summary, inventory)
     simulated = "SIMULATED " if summary.simulated else ""
-    heading = f"{summary.verdict.upper()} {simulated}{summary.scenario}:"
+    heading = f"{_word_for(summary)} {simulated}{summary.scenario}:"
     yield (
         heading
         if causes and not summary.open_faults
@@ -127,7 +132,9 @@ def _describe_drill(
         yield from fix_lines(down.fix, "    ")
     if recorded.restarted_by_undo:
         yield f"  the undo restarted {recorded.restarted_by_undo}"
-    yield from (f"  warning: {text}" for text in setup_warnings(recorded, summary))
+    for warning in filterfalse(listed.__contains__, setup_warnings(recorded, summary)):
+        listed.add(warning)
+        yield f"  warning: {warning}"
     for host in summary.hosts:
         if names := [item.name for item in host.coverage.prior_failures] if host.coverage else []:
             yield f"  {NOT_WORKING_BEFORE} the drill, on {host.host}: {join_first(names, MOST)}"

@@ -6,11 +6,12 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
+from uuid import uuid4
 
 import click
 
 from blackstart.drills.faults.base import PLAN
-from blackstart.drills.safety.journal import PLANNED, journals
+from blackstart.drills.safety.journal import PLANNED, first_entries, journals, recorded_verdict
 from blackstart.drills.safety.journal_append import TOLD, append_to_finished_journal
 from blackstart.drills.safety.open_drills import awaits_second_half
 from blackstart.drills.safety.site_lock import is_drill_running
@@ -24,6 +25,7 @@ from blackstart.model.values.durations import format_duration
 from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
 from blackstart.reports.history.record import history
 from blackstart.runtime import directories
+from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.redaction import without_log_lines
 lazy from blackstart.drivers.notify import ping_monitors, send, service_name
 lazy from blackstart.reports.drill.summary import summary_of
@@ -37,11 +39,15 @@ lazy from blackstart.verify.automation.message import (
     Notification,
     compose_drill_message,
     compose_message,
+    shorten,
     with_absolute_paths,
 )
+lazy from blackstart.verify.automation.obstacles import find_obstacles
 lazy from blackstart.verify.automation.schedule import read_schedule, unit_name
+lazy from blackstart.verify.verification.status import read_site_status
 
 DRILLS = directories.DRILLS
+RUN_ID = "--run-id"
 UNKNOWN, MONITOR = "unknown", "heartbeat monitor"
 
 
@@ -78,10 +84,13 @@ def notifying_about_drills(
         yield exit_codes.append
     finally:
         exit_code, schedule = next(iter(exit_codes), None), _option(pytest_args, "--of-schedule")
-        if is_idle_run(pytest_args, exit_code, list_journal_files(drills) - before):
+        journal_files = list_new_journals(drills, before, _option(pytest_args, RUN_ID))
+        if is_idle_run(pytest_args, exit_code, journal_files):
             send_with_heartbeat(inventory, None)
         else:
-            notify_about_drills(inventory, drills, before, exit_code, left_out, schedule=schedule)
+            notify_about_drills(
+                inventory, drills, journal_files, exit_code, left_out, schedule=schedule
+            )
 
 
 def is_idle_run(
@@ -94,18 +103,17 @@ def is_idle_run(
 def notify_about_drills(  # noqa: PLR0913
     inventory: Inventory,
     drills: Path,
-    earlier_journals: frozenset[Path],
+    journal_files: Collection[Path],
     exit_code: int | None,
     left_out: Notification | None = None,
     *,
     schedule: str | None = None,
 ) -> None:
-    """Send one notification about the new drills, if the inventory has ``notify:``.
+    """Send one notification about the drills of one run, if the inventory has ``notify:``.
 
     ``exit_code`` is pytest's, if it has ended. The deliveries are recorded in each drill's journal.
     ``schedule`` names the schedule that started the drills.
     """
-    journal_files = list_journal_files(drills) - earlier_journals
     if inventory.notify is None or awaits_second_half(file.parent for file in journal_files):
         return
     recorded = tuple(read_site_drills(journal_files, inventory.site))
@@ -122,7 +130,8 @@ def notify_about_drills(  # noqa: PLR0913
         first, second = (left_out, summary) if is_worse else (summary, left_out)
         summary = replace(first, body=f"{first.body}\n{second.body}")
     warnings = _describe_ending_consents(inventory, recorded, schedule)
-    summary = replace(summary, body="\n".join([*warnings, summary.body]))
+    steps = _describe_next_steps(inventory, drills, recorded, schedule)
+    summary = replace(summary, body="\n".join([*warnings, summary.body, *steps]))
     sent_at = datetime.now(UTC)
     _record_deliveries(recorded, summary, sent_at, send_with_heartbeat(inventory, summary))
 
@@ -142,6 +151,29 @@ def _describe_ending_consents(
     except UsageError, Unproven:
         ending = [*find_ending_consents(inventory, consents, None, 0)]
     return [with_absolute_paths(warning.text) for warning in ending]
+
+
+def _describe_next_steps(
+    inventory: Inventory, drills: Path, recorded: Sequence[RecordedDrill], name: str | None
+) -> list[str]:
+    """Say whether later runs are refused, and how to resume them."""
+    if not recorded or inventory.rack is not None:
+        return []
+    status, subject = read_site_status(inventory, drills), f"The schedule {name}"
+    obstacles = [*find_obstacles(status, recorded, name or "")]
+    is_refused = any(drill.end_entry and drill.end_entry.data.get("refused") for drill in recorded)
+    if not name:
+        return [shorten(with_absolute_paths(f"  {text}"), None) for text in obstacles]
+    if is_refused:  # the refusal has its own remedies
+        retry = blackstart_command(f"schedule run {name}")
+        return [f"{subject} tries again at its next time. To run its drill sooner: {retry}"]
+    if not obstacles:
+        is_fine = all(recorded_verdict(drill.journal) is Verdict.PASS for drill in recorded)
+        return [] if is_fine else [f"{subject} is not blocked, and tries again at its next time."]
+    return [
+        f"{subject} is blocked:",
+        *(shorten(with_absolute_paths(f"  {text}"), None) for text in obstacles),
+    ]
 
 
 def _record_deliveries(
@@ -178,11 +210,23 @@ def _option(pytest_args: Sequence[str], name: str) -> str | None:
     return None
 
 
+def with_run_id(pytest_args: Sequence[str]) -> tuple[str, ...]:
+    """Return pytest's arguments with an ID that tells this run's drills from those of others."""
+    return (*pytest_args, *[f"{RUN_ID}={uuid4().hex}"] * (not _option(pytest_args, RUN_ID)))
+
+
 def list_journal_files(drills: Path) -> frozenset[Path]:
     """Return the journal files in a directory of drills; none if it cannot be read."""
     with suppress(JournalError):
         return frozenset(journals(drills))
     return frozenset()
+
+
+def list_new_journals(drills: Path, earlier: frozenset[Path], run_id: str | None) -> set[Path]:
+    """Return the journals that are not among the ``earlier`` ones, nor those of another run."""
+    new = {*list_journal_files(drills)} - earlier
+    begins = first_entries(new if run_id else ())
+    return new - {journal for journal, begin in begins if begin.get("run_id", run_id) != run_id}
 
 
 def _summarize_drills(
@@ -249,7 +293,7 @@ def send_message(
     def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
         good = notification.verdict is Verdict.PASS
         title, body = map(without_log_lines, (notification.title, notification.body))
-        return send(urls, title, body, good=good)
+        return send(urls, title, body, good=good, urgent=notification.verdict is Verdict.FAIL)
 
     return _deliver_to_references(references, send_to, service_name)
 

@@ -1,10 +1,13 @@
 """Announce the reboot of this machine, and publish its run of drills after the boot."""
 
+import os
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
-from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint
+from tenacity import RetryError, Retrying, retry_if_result, stop_after_delay, wait_fixed
+
+from blackstart.drills.engine.own_reboot.checkpoint import FallbackContact, RebootCheckpoint
 from blackstart.drills.safety.journal import first_entries, journals
 from blackstart.drills.safety.open_drills import CHECKPOINT
 from blackstart.drills.safety.options import RunSettings
@@ -21,10 +24,13 @@ from blackstart.runtime.redaction import mask
 from blackstart.ui.terminal import echo
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.drill_run import DrillRun
-from blackstart.verify.automation.message import Notification
+from blackstart.verify.automation.message import Notification, compose_message
 from blackstart.verify.automation.notify import notify_about_drills, send_message
 from blackstart.verify.automation.schedule import read_schedule, unit_name
 from blackstart.verify.automation.schedule_result import describe_exit_code, save_outcome
+
+NOT_JUDGED = "is up, but the drill could not be judged or stored"
+DELIVERY_S = 600
 
 
 def announce_reboot(inventory: Inventory, node: str, due: datetime) -> list[str]:
@@ -43,6 +49,34 @@ def announce_reboot(inventory: Inventory, node: str, due: datetime) -> list[str]
     ]
 
 
+def report_unjudged_reboot(contact: FallbackContact, cause: str) -> None:
+    """Notify the owner that the node is up. This reads no file but those with the URLs.
+
+    The boot may not have finished, so a failed delivery is repeated for several minutes.
+    """
+    lines = [
+        f"  cause: {cause}",
+        "Nothing is known about its services, and no drill runs until the cause is removed.",
+        f"  then run: {contact.command}",
+    ]
+    headline = f"{contact.node} {NOT_JUDGED}"
+    notification = compose_message(Verdict.UNPROVEN, contact.site, headline, lines)
+    with suppress(OSError):
+        os.chdir(contact.directory)
+    pending = contact.to
+
+    def deliver() -> tuple[str, ...]:
+        nonlocal pending
+        results = send_message(pending, notification)
+        pending = tuple(reference for reference, result in results.items() if result.error)
+        return pending
+
+    with suppress(RetryError):
+        Retrying(
+            retry=retry_if_result(bool), stop=stop_after_delay(DELIVERY_S), wait=wait_fixed(15)
+        )(deliver)
+
+
 def append_to_log(run: RunSettings, line: str) -> None:
     """Print a line, and add it to the log that the first half has begun."""
     echo(mask(line))
@@ -51,10 +85,14 @@ def append_to_log(run: RunSettings, line: str) -> None:
             log.write(f"{mask(line)}\n")
 
 
-def publish_run(
-    inventory: Inventory, directory: Path, checkpoint: RebootCheckpoint, *, with_allure: bool
-) -> None:
-    """Publish a finished reboot drill together with the drills that preceded it in its run."""
+def store_and_notify(
+    inventory: Inventory,
+    directory: Path,
+    checkpoint: RebootCheckpoint,
+    *,
+    is_reported: bool = False,
+) -> DrillRun | None:
+    """End the run of a finished reboot drill. Return it, if it has pages to publish."""
     run, drills = checkpoint.run, directory.parent
     summary = write_files(directory)
     (directory / CHECKPOINT).unlink()
@@ -73,13 +111,14 @@ def publish_run(
         with suppress(UsageError):  # the schedule may not exist
             schedule = read_schedule(systemd.unit_files(unit_name(run.schedule))[0])
             save_outcome(schedule, describe_exit_code(verdict.exit_code))
-    if run.is_published:
-        earlier = frozenset(journals(drills)) - run_journals
+    if not run.is_published:
+        return None
+    if not is_reported:
         recipients = inventory if run.is_unattended else _without_heartbeat(inventory)
-        notify_about_drills(recipients, drills, earlier, None, schedule=run.schedule)
-        publisher = DrillRun(inventory, SiteKind.REAL, drills, run.reports)
-        publisher.include(journal.parent for journal in run_journals)
-        publisher.publish(with_allure=with_allure)
+        notify_about_drills(recipients, drills, run_journals, None, schedule=run.schedule)
+    publisher = DrillRun(inventory, SiteKind.REAL, drills, run.reports)
+    publisher.include(journal.parent for journal in run_journals)
+    return publisher
 
 
 def _without_heartbeat(inventory: Inventory) -> Inventory:

@@ -139,6 +139,7 @@ def read_status(
         status.findings,
         stale_after=watch.stale_after if watch else None,
         last=status.last,
+        watch_due=watch.due if watch else None,
     )
 
 

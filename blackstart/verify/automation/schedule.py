@@ -10,13 +10,14 @@ import re
 import shlex
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, date, datetime, time
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
 
-from blackstart.errors import UsageError
+from blackstart.errors import Unproven, UsageError
 from blackstart.linux.systemd import escape_specifiers, quote_unit_word
 from blackstart.model.site.inventory import Inventory
 from blackstart.runtime.invocation import blackstart_command
@@ -111,8 +112,6 @@ class DrillSchedule(BaseModel):
         options += ["--rehearse"] * (self.command == "rehearse")
         add = f"schedule add {shlex.join([*options, '--', option, *self.words])}"
         steps = [f"cd {shlex.quote(self.directory)}"] * (Path(self.directory) != Path.cwd())
-        if systemd.is_installed(unit_name(self.name)):
-            steps.append(blackstart_command(f"schedule remove {self.name}"))
         return " && ".join([*steps, blackstart_command(add)])
 
 
@@ -235,18 +234,34 @@ def list_timer_files() -> list[Path]:
     return sorted(file for file in timers if "@" not in file.name)
 
 
-def install_schedule(schedule: DrillSchedule) -> None:
-    """Install and start the timer of a schedule.
+def schedules_of(inventory_file: Path) -> Iterator[DrillSchedule]:
+    """Yield the installed schedules that use an inventory."""
+    for timer in list_timer_files():
+        with suppress(UsageError):  # a damaged schedule names no site; `schedule list` reports it
+            schedule = read_schedule(timer.with_suffix(".service"))
+            if Path(schedule.inventory).resolve() == inventory_file.resolve():
+                yield schedule
 
-    Raises ``UsageError`` if the name is taken, and ``Unproven`` if systemd reports an error.
+
+def install_schedule(schedule: DrillSchedule) -> None:
+    """Install and start the timer of a schedule, in place of the site's one of that name.
+
+    Raises ``UsageError`` if another site has the name, and ``Unproven`` for systemd's errors.
     """
     unit = unit_name(schedule.name)
+    files, previous = systemd.unit_files(unit), []
     if systemd.is_installed(unit):
-        raise UsageError(
-            f"the schedule '{schedule.name}' already exists; choose another name, or first run: "
-            + blackstart_command(f"schedule remove {schedule.name}")
-        )
-    state = os.environ.get("BLACKSTART_STATE", "")
-    systemd.install_timer(
-        unit, format_service(schedule, sys.executable, state), format_timer(schedule)
-    )
+        if (site := read_schedule(files[0]).site) != schedule.site:
+            raise UsageError(
+                f"the site {site} has a schedule '{schedule.name}'; choose another name, or first "
+                f"run: {blackstart_command(f'schedule remove {schedule.name}')}"
+            )
+        previous = [file.read_text() for file in files if file.exists()]
+        systemd.remove_timer(unit)  # a running timer would catch up on the new calendar
+    service = format_service(schedule, sys.executable, os.environ.get("BLACKSTART_STATE", ""))
+    try:
+        systemd.install_timer(unit, service, format_timer(schedule))
+    except Unproven:
+        if len(previous) == len(files):
+            systemd.install_timer(unit, *previous)
+        raise

@@ -181,6 +181,14 @@ def read_properties(unit: str, *names: str) -> Mapping[str, str]:
     return {name: value for name, value in pairs if value not in {"", "n/a"}}
 
 
+def describe_stopped_timer(unit: str) -> str:
+    """Say how to start a timer if it is stopped; otherwise return an empty string."""
+    with suppress(Unproven):  # under cron, the user's systemd cannot be reached
+        if read_properties(f"{unit}.timer", "ActiveState").get("ActiveState") != "active":
+            return f"its timer is stopped: {' '.join(systemctl_prefix())} start {unit}.timer"
+    return ""
+
+
 def systemctl_prefix() -> list[str]:
     """Return ``systemctl``, followed by ``--user`` unless this process is root."""
     return ["systemctl"] if os.geteuid() == 0 else ["systemctl", "--user"]

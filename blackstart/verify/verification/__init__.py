@@ -13,6 +13,7 @@ The entry points are ``run.run_verify`` and ``status.read_site_status``.
 - ``monitors``: the owner's monitoring, before and after an operation.
 - ``evidence``: which results may close a finding.
 - ``drilled_hosts``: a drill's last reads and boots; ``rereading``, ``repairs``: its losses today.
+- ``removed_services``: the declared services that no longer exist.
 - ``blockers``: the findings that refuse a scheduled drill.
 - ``record``: adds a run to the record; ``open_failures`` reports what is still open in it.
 - ``fixes``, ``slow_hosts``: add sudo to fixes, and a remedy to timeouts.

@@ -238,7 +238,7 @@ def _pytest_settings(checks: Path, scratch: str) -> list[str]:
         words += ["-o", "addopts=", "-o", "python_files=test_*.py", f"--confcutdir={checks}"]
         words.append("--assert=plain")  # the shipped checks have no assert statement
     elif checks != CHECKS[0]:
-        words.append(f"--rootdir={checks.absolute().parent}")
+        words.append(f"--rootdir={os.path.relpath(checks.absolute().parent)}")  # pytest expands $
     return words
 
 

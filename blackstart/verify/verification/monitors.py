@@ -1,6 +1,5 @@
 """Apply the owner's monitors to ``verify``: before an operation, after it, and to open findings."""
 
-import json
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -26,6 +25,7 @@ from blackstart.model.results.monitor_results import (
 )
 from blackstart.model.results.verdict import Verdict
 from blackstart.model.results.verify_result import ObservedBoot
+from blackstart.model.site.consent_hint import accept_command
 from blackstart.model.snapshots.differences import tolerates
 from blackstart.model.values.text import join_with_and
 from blackstart.observe.hoststate.waiting.waiter import boot_budget_s
@@ -296,11 +296,8 @@ class _MonitoringVerifier:
             return
         down: Sequence[str] = impact(operation, self.reader.inventory).hosts
         for machine, name, text in critical_alerts(self.snapshots, down):
-            entry = (
-                f"{{check: {NO_CRITICAL_ALERT}, target: {machine}, item: {json.dumps(name)}, "
-                f"reason: under repair, until: {self.request.began.date() + timedelta(days=1)}}}"
-            )
-            fix = f"repair its cause; if this maintenance is the repair, add to `accept:` {entry}"
+            accept = accept_command(NO_CRITICAL_ALERT, machine, [name], timedelta(days=1))
+            fix = f"repair its cause; if this maintenance is the repair, run: {accept}"
             yield _finding(NO_CRITICAL_ALERT, machine, Verdict.FAIL, text, items=(name,), fix=fix)
         if lost := [own.server for own in self.snapshots if own.server.machine in down]:
             text = (

@@ -236,5 +236,10 @@ def update_memory(file: Path, change: Callable[[StoredHostRecord], StoredHostRec
     private_directory(file.parent)
     with exclusive_lock(file.with_suffix(".lock")):
         content = change(read_memory(file)).model_dump(mode="json", exclude_defaults=True)
-        text = json.dumps({**without_secrets(content), "format": FORMAT})
+        masked = without_secrets(content)
+        for baseline, plain in zip(
+            masked.get("updates", ()), content.get("updates", ()), strict=True
+        ):
+            baseline["software"] = plain["software"]  # the version of `passwd` is no secret
+        text = json.dumps({**masked, "format": FORMAT})
         write_private(file, text, verbatim=True)  # its keys are compared with later states

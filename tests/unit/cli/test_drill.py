@@ -195,7 +195,7 @@ def test_drill_writes_reports_to_the_working_directory(
         "nodes: {a1: {address: 192.0.2.11, may_break: {reboot: {until: 2099-12-31}}}}\n"
     )
     CliRunner().invoke(blackstart, ["drill", "--inventory", "site.yaml", "--plan", *words])
-    assert f"--rootdir={tmp_path}" in ran[0]
+    assert "--rootdir=." in ran[0]
 
 
 def test_local_copy_of_the_default_scenario_replaces_the_shipped_one_with_a_notice(

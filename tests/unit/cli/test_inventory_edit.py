@@ -14,7 +14,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from blackstart.cli.discover import _merge_into_file
+from blackstart.cli.discover_merge import add_entries
 from blackstart.cli.inventory import inventory
 from blackstart.cli.inventory_edit import allow
 from blackstart.connect.access import SudoLogin
@@ -127,7 +127,7 @@ def add_consent(file, host):
 
 
 def merge_node(file, name):
-    _merge_into_file(file, {("nodes",): {name: {"address": "192.0.2.13"}}})
+    add_entries(file, {("nodes",): {name: {"address": "192.0.2.13"}}})
 
 
 @pytest.mark.parametrize(("edit", "host"), [(add_consent, "web"), (merge_node, "new")])
@@ -251,7 +251,7 @@ def test_custom_fault_can_be_allowed(tmp_path):
 def test_only_these_commands_edit_an_inventory():
     files = (ROOT / "blackstart").rglob("*.py")
     editors = {file.name for file in files if "loader.edit import" in file.read_text()}
-    assert editors == {"inventory_edit.py", "discover.py"}  # discover sets only the site's name
+    assert editors == {"inventory_file.py", "discover.py"}  # discover sets only the site's name
 
 
 @pytest.fixture

@@ -29,6 +29,25 @@ class RebootCheckpoint(Record):
     logins: tuple[str, ...] = ()
 
 
-def read_checkpoint(directory: Path) -> RebootCheckpoint:
-    """Read a drill's checkpoint. Raises ``OSError`` or ``ValueError``."""
-    return RebootCheckpoint.model_validate_json((directory / CHECKPOINT).read_bytes())
+class FallbackContact(Record):
+    """Whom the second half notifies if it can read neither the inventory nor the checkpoint.
+
+    Attributes:
+        to: The references under ``notify.to``, which are relative to ``directory``.
+        command: The command that closes the drill, and shows the site's status.
+    """
+
+    site: str
+    node: str
+    to: tuple[str, ...]
+    directory: Path
+    command: str
+
+
+def read_checkpoint(directory: Path, *, is_strict: bool = True) -> RebootCheckpoint:
+    """Read a drill's checkpoint. Raises ``OSError`` or ``ValueError``.
+
+    Unless ``is_strict``, the keys that another version has added are ignored.
+    """
+    content = (directory / CHECKPOINT).read_bytes()
+    return RebootCheckpoint.model_validate_json(content, extra=None if is_strict else "ignore")

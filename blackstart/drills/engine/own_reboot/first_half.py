@@ -1,13 +1,15 @@
 """The first half: save the baseline, arrange for the second half, and reboot this machine."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
+from functools import partial
 
 from blackstart.drills.engine.block_tracking import FaultContextState, FaultContextTracker
 from blackstart.drills.engine.clock import DrillAborted
 from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.own_reboot.boot_clock import read_clock_sources, read_uptime_s
-from blackstart.drills.engine.own_reboot.checkpoint import RebootCheckpoint
+from blackstart.drills.engine.own_reboot.checkpoint import FallbackContact, RebootCheckpoint
 from blackstart.drills.engine.own_reboot.logins import read_recent_logins
 from blackstart.drills.engine.own_reboot.units import RebootUnits, unit_name
 from blackstart.drills.engine.rollback import FaultRollbackRunner
@@ -27,7 +29,7 @@ from blackstart.runtime.invocation import blackstart_command
 from blackstart.runtime.permissions import sync_directory
 
 SHUTDOWN_WAIT_S = 2 * BITE_WINDOW_S
-"""How long logind may delay the shutdown for its inhibitors."""
+"""How long a reboot command may take to reach systemd."""
 REPORT_S = paced(180.0)
 """The time that judging and reporting may add to the drill's budget."""
 
@@ -49,7 +51,7 @@ class FirstHalfExecutor(DrillExecutor):
             self._save_checkpoint(hand_over, units.name)
             self._arm()
             self._prepare(hand_over, units)
-            self._reboot()
+            self._reboot(units)
         except BaseException as error:
             self._cancel(units, error)
             raise
@@ -82,19 +84,27 @@ class FirstHalfExecutor(DrillExecutor):
         boot_budget_s = inventory.nodes[units.node].boot_budget
         longest_s = drill.options.budget_s + inventory.hold + inventory.settle + REPORT_S
         due = datetime.fromtimestamp(self._clock.wall() + longest_s).astimezone()
-        units.install(self.log.directory.absolute(), boot_budget_s)
+        run = hand_over.settings
+        contact = FallbackContact(
+            site=inventory.site,
+            node=units.node,
+            to=inventory.notify.to if inventory.notify and run.is_published else (),
+            directory=run.directory,
+            command=blackstart_command("status", inventory=run.inventory),
+        )
+        units.install(self.log.directory.absolute(), boot_budget_s, contact)
         self.log.notice(
             f"{units.node} reboots now, and blackstart continues after the boot. By "
-            f"{due:%H:%M %Z}, the result is in {hand_over.settings.reports}, and in: "
-            f"{blackstart_command('history')}"
+            f"{due:%H:%M %Z}, the result is in {run.reports}. To see it, log in again and run: "
+            f"{blackstart_command('status --wait')}"
         )
         for error in hand_over.announce(units.node, due):
             self.log.notice(error)
         drill.probes.stop()
         self._clock.raise_if_aborted()
 
-    def _reboot(self) -> None:
-        """Return once the machine is going down. Raises ``DriverError`` or ``DrillAborted``."""
+    def _reboot(self, units: RebootUnits) -> None:
+        """Return once the shutdown is certain. Raises ``DriverError`` or ``DrillAborted``."""
         drill, plan = self.drill, self.drill.plan
         with self.log.phase("inject", f"{plan.fault} {plan.target}"):
             sources = read_clock_sources()
@@ -104,9 +114,11 @@ class FirstHalfExecutor(DrillExecutor):
             try:
                 drill.fault.inject(self.site, plan)
             except DriverError:  # the shutdown may have ended the command
-                if not self._is_going_down():
+                if not self._is_going_down(units):
                     raise
-            if not wait_for(self._clock.inner, self._is_going_down, bound_s=SHUTDOWN_WAIT_S):
+            if not wait_for(
+                self._clock.inner, partial(self._is_going_down, units), bound_s=SHUTDOWN_WAIT_S
+            ):
                 reason = (
                     f"{plan.target} was not shutting down {SHUTDOWN_WAIT_S:.0f} s after the reboot"
                 )
@@ -114,9 +126,11 @@ class FirstHalfExecutor(DrillExecutor):
         except KeyboardInterrupt:  # the shutdown sends SIGTERM
             return
 
-    def _is_going_down(self) -> bool | None:
+    def _is_going_down(self, units: RebootUnits) -> bool | None:
         boot = try_read_boot(self.site, self.drill.plan.target)
-        return boot is None or boot.state == "stopping" or None
+        with suppress(DriverError):  # the shutdown may end the command
+            return boot is None or boot.state == "stopping" or units.is_shutdown_delayed() or None
+        return True
 
     def _cancel(self, units: RebootUnits, error: BaseException) -> None:
         """Remove the units and close the drill, because the machine has not begun to reboot."""

@@ -28,8 +28,8 @@ def describe_missing_result(journal: ParsedDrillJournal, checkpoint: RebootCheck
     if journal.of(RESUMED):
         return f"the second half was killed, or {checkpoint.node} lost power, after the reboot"
     return (
-        "the second half did not start after the reboot command, for example because blackstart's "
-        f"installation was missing at boot; see: sudo journalctl -u {checkpoint.unit}"
+        f"{checkpoint.node} is up, but the second half did not start after the reboot command, or "
+        f"could record nothing; see: sudo journalctl -u {checkpoint.unit}"
     )
 
 

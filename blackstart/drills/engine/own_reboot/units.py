@@ -15,6 +15,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from blackstart.drills.engine.own_reboot.checkpoint import FallbackContact
 from blackstart.drills.safety.open_drills import CHECKPOINT
 from blackstart.drills.safety.own_machine.abandoned import SECOND_HALF
 from blackstart.drills.safety.own_machine.unattended import second_half_environment
@@ -27,6 +28,8 @@ from blackstart.runtime.invocation import module_command
 
 SHUTDOWN_VARIABLE = "BLACKSTART_SHUTDOWN"
 """In the second half, the uptime and the Unix time at which the last service had stopped."""
+CONTACT_VARIABLE = "BLACKSTART_CONTACT"
+"""In the second half, its ``FallbackContact``."""
 TIMEOUT_S = paced(60.0)
 WANTS = "/etc/systemd/system/multi-user.target.wants"
 _SH = ShellScriptFile(__file__)
@@ -53,7 +56,7 @@ class RebootUnits:
     def _recorder(self) -> str:
         return self.name.replace("after-reboot", "before-reboot", 1)
 
-    def install(self, directory: Path, boot_budget_s: float) -> None:
+    def install(self, directory: Path, boot_budget_s: float, contact: FallbackContact) -> None:
         """Let the next boot finish the drill in ``directory``."""
         self._run(
             _SH(
@@ -61,7 +64,7 @@ class RebootUnits:
                 WANTS=WANTS,
                 FILE=self._file,
                 RECORDER_UNIT=self._recorder,
-                SECOND_HALF=shlex.quote(self.format_second_half(directory, boot_budget_s)),
+                SECOND_HALF=shlex.quote(self.format_second_half(directory, boot_budget_s, contact)),
                 RECORDER=shlex.quote(self.format_recorder()),
             )
         )
@@ -76,9 +79,17 @@ class RebootUnits:
         command = f"systemctl show -p ActiveState,Job {self.name} && systemctl show -p SystemState"
         state = parse_properties(self._run(command).splitlines())
         is_active = state.get("ActiveState") not in ("inactive", "failed")
-        return (
-            is_active or state.get("Job", "") not in ("", "0") or state["SystemState"] == "stopping"
-        )
+        is_queued = state.get("Job", "") not in ("", "0")
+        is_stopping = state["SystemState"] == "stopping"
+        return is_active or is_queued or is_stopping or self.is_shutdown_delayed()
+
+    def is_shutdown_delayed(self) -> bool:
+        """Return whether logind has accepted a shutdown, and awaits an inhibitor or a set time."""
+        return "b true" in self._run(_SH("delayed_shutdown")).splitlines()
+
+    def read_error(self, since: float) -> str:
+        """Return the error with which the second half has ended since a Unix time, if any."""
+        return self._run(_SH("error", UNIT=self.name, SINCE=int(since))).strip()
 
     def _run(self, script: str) -> str:
         result = self.runner.run(self.node, script, timeout_s=TIMEOUT_S)
@@ -86,7 +97,9 @@ class RebootUnits:
             raise Rejected(f"{self.node}: the unit {self.name}: {result.describe_failure()}")
         return result.stdout
 
-    def format_second_half(self, directory: Path, boot_budget_s: float) -> str:
+    def format_second_half(
+        self, directory: Path, boot_budget_s: float, contact: FallbackContact
+    ) -> str:
         """Return the unit that runs the second half as the present user."""
         remove = (
             f"rm -f {WANTS}/{self.name}; mv {self._file} /run/systemd/system/; "
@@ -99,7 +112,8 @@ class RebootUnits:
             f"|| timeout {boot_budget_s:.0f} systemctl is-system-running --wait; "
             f"exec {shlex.join(module_command(SECOND_HALF, str(directory)))}"
         )
-        variables = (f"{name}={value}" for name, value in second_half_environment().items())
+        environment = second_half_environment() | {CONTACT_VARIABLE: contact.model_dump_json()}
+        variables = (f"{name}={value}" for name, value in environment.items())
         return f"""\
 [Unit]
 Description=Finish blackstart's reboot drill

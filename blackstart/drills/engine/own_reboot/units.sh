@@ -16,3 +16,11 @@ rm -f @LINK@
 systemctl stop @RECORDER_UNIT@ 2>/dev/null || :
 rm -f @FILE@ /run/systemd/system/@UNIT@ /run/systemd/system/@RECORDER_UNIT@
 sync /etc/systemd/system
+
+#: delayed_shutdown
+[ ! -e /run/systemd/shutdown/scheduled ] || echo 'b true'
+busctl get-property org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager \
+    PreparingForShutdown 2>/dev/null || :
+
+#: error
+journalctl -q -o cat -p err -n 1 --since=@@SINCE@ _SYSTEMD_UNIT=@UNIT@ 2>/dev/null || :

@@ -29,7 +29,7 @@ from blackstart.model.site.without_ssh import (
     nodes_without_login,
 )
 from blackstart.model.snapshots.differences import tolerates
-from blackstart.model.snapshots.facts import Mount, Observed
+from blackstart.model.snapshots.facts import ABSENT, Mount, Observed
 from blackstart.model.values.ip_addresses import canonical_address
 from blackstart.observe.probes.once import probe_once
 from blackstart.pace import paced
@@ -110,7 +110,7 @@ class SiteHealthyGuard:
     name = "healthy"
 
     def refuse(self, request: SafetyGuardContext) -> GuardResult:
-        """Refuse if a host, guest, mount or MAAS is down or unreadable, whether declared or not.
+        """Refuse if a host, guest, mount, Compose service or MAAS is down or unreadable.
 
         A node without a login must answer its probes, and its clients' mounts must respond.
         """
@@ -126,6 +126,7 @@ class SiteHealthyGuard:
         ill_hosts += [f"{name} was not inspected" for name in sorted(unseen_hosts)]
         ill_hosts += self._mount_problems(request)
         ill_hosts += self._maas_problems(request)
+        ill_hosts += () if ill_guests else _compose_problems(request)
         ill_hosts += dict.fromkeys(undeclared_problems(request))
         served = InferredNasHealth.by(request)
         ill_hosts += served.ill
@@ -186,6 +187,24 @@ class SiteHealthyGuard:
                 )
             elif not facts.booted.value:
                 yield name, f"guest {name} is running but has not booted"
+
+
+def _compose_problems(request: SafetyGuardContext) -> Iterator[str]:
+    """Yield what would leave a declared Compose project unproven after the fault."""
+    inventory = request.site.inventory
+    for name, facts in () if request.site.twin else request.facts.compose.items():
+        project, containers = inventory.compose[name], facts.containers.value
+        if containers is None:
+            yield f"the containers of {name} could not be read ({facts.containers.error})"
+            continue
+        running = {container.service for container in containers if container.state == "running"}
+        if down := [service for service in project.services if service not in running]:
+            yield (
+                f"the Compose project {name} on {project.host} does not run {', '.join(down)} "
+                f"(start it in {project.directory}, or remove it from the Compose file)"
+            )
+        if project.sentinel and facts.sentinel_sha256.value == ABSENT:
+            yield f"the sentinel file {project.sentinel} of {name} does not exist (create it)"
 
 
 def _missing_agent_hint(request: SafetyGuardContext, guest: str) -> str:

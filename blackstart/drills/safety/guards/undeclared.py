@@ -8,6 +8,7 @@ from blackstart.drills.safety.guards.base import GuardResult, SafetyGuard, Safet
 from blackstart.model.hypervisors.guest_network import nic_macs
 from blackstart.model.outages.impact import with_observed_placement
 from blackstart.model.site.census import undeclared_keys, with_census_additions
+from blackstart.model.site.consent_hint import tolerate_command
 from blackstart.model.snapshots.differences import is_tolerated
 from blackstart.model.snapshots.facts import AVAILABLE, GuestFacts
 
@@ -50,8 +51,7 @@ def undeclared_problems(request: SafetyGuardContext) -> Iterator[str]:
     today = datetime.fromtimestamp(request.site.clock.wall(), UTC).date()
     for path, problem in _unhealthy_undeclared(request):
         if not is_tolerated(path, request.site.inventory.tolerate, today):
-            entry = f"{{path: '{path}', reason: WHY, until: DATE}}"
-            yield f"{problem} (repair it, or add `tolerate: [{entry}]`)"
+            yield f"{problem} (repair it, or run: {tolerate_command(path)})"
 
 
 def _unhealthy_undeclared(request: SafetyGuardContext) -> Iterator[tuple[str, str]]:

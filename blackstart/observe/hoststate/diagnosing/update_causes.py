@@ -7,9 +7,11 @@ from dataclasses import replace
 from blackstart.model.results.fixes import Fix, join_fixes
 from blackstart.observe.hoststate.behaviour.blame import backends_of, peers_of
 from blackstart.observe.hoststate.changes import (
+    OFFERED,
     PROCESS_PARTS,
     SERVED_PARTS,
     SERVICE_PARTS,
+    SET_ASIDE,
     StateRegression,
     join_first_names,
 )
@@ -110,7 +112,10 @@ def _has_moved(
         return old is not None and new is not None and old.published != new.published
     shipped = {path for update in updates for path in update.pristine}
     edit_times = after.edit_times.value or {}
-    edits = (path for path in edited_files(owner, after) if path not in shipped)
+    files = edited_files(owner, after)
+    edits = (
+        path for path in files if path not in shipped and not path.endswith(SET_ASIDE + OFFERED)
+    )
     is_edited = any(edit_times.get(path, 0) >= before.taken_at for path in edits)
     return is_edited and bool(_listeners(owner, after) - _listeners(owner, before))
 

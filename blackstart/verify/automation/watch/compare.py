@@ -57,7 +57,8 @@ def compare_findings(
     before, now = set(map(_signature, reported)), set(map(_signature, current))
     appeared = [it for it in current if _signature(it) not in before]
     newly_failing = {it.key for it in appeared if it.verdict is Verdict.FAIL}
-    result, replaced = FindingChanges(problems=current), set()
+    result = FindingChanges(problems=current)
+    replaced: dict[tuple[str, str], Finding] = {}
     for old in (it for it in reported if _signature(it) not in now):
         same_key = [it for it in findings if it.key == old.key]
         if old.accepted_by(accept, today):
@@ -66,7 +67,7 @@ def compare_findings(
             is_hidden = not same_key and _is_hidden(old, same_key, findings)
             (result.problems if is_hidden else result.readable).append(old)
         elif old.key in newly_failing:
-            replaced.add(old.key)
+            replaced[old.key] = old
         elif closed_by.get(old.key) == OWNER:
             result.closed.append(old)
         elif _is_hidden(old, same_key, findings):
@@ -82,9 +83,17 @@ def compare_findings(
     for finding in appeared:
         if finding.verdict is Verdict.UNPROVEN:
             result.unproven.append(finding)
-        else:
-            (result.changed if finding.key in replaced else result.new).append(finding)
+        elif finding.key not in replaced:
+            result.new.append(finding)
+        elif _is_worse(finding, replaced[finding.key]):
+            result.changed.append(finding)
     return result
+
+
+def _is_worse(finding: Finding, old: Finding) -> bool:
+    """Return whether a failure with a new text is news. A warning must have gained an item."""
+    is_critical = Severity.CRITICAL in (finding.severity, old.severity)
+    return is_critical or len(finding.items) > len(old.items)
 
 
 def _is_reportable(finding: Finding) -> bool:

@@ -1,20 +1,18 @@
 """Warn once, ahead of the run, of each scheduled drill that would not run."""
 
-from collections.abc import Collection, Iterator
-from contextlib import suppress
+from collections.abc import Collection
 from pathlib import Path
 
 import click
 
-from blackstart.errors import Unproven, UsageError
+from blackstart.errors import Unproven
 from blackstart.model.results.schedule_outlook import DrillPrecheckResult, RunRefusalReason
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.outlook import read_outlook
 from blackstart.verify.automation.schedule import (
     DrillSchedule,
-    list_timer_files,
     next_drill_time,
-    read_schedule,
+    schedules_of,
     unit_name,
 )
 from blackstart.verify.automation.watch.timing import format_time
@@ -26,7 +24,7 @@ def track_schedules(
     """Return the keys of all obstacles to a site's schedules, and the lines about the new ones."""
     keys: list[str] = []
     lines: list[str] = []
-    for schedule in _schedules_of(inventory_file):
+    for schedule in schedules_of(inventory_file):
         prefix = f"{schedule.name} "
         try:
             if (due := next_drill_time(schedule)) is None:
@@ -48,19 +46,7 @@ def track_schedules(
     return tuple(keys), lines
 
 
-def _schedules_of(inventory_file: Path) -> Iterator[DrillSchedule]:
-    for timer in list_timer_files():
-        with suppress(UsageError):  # a damaged schedule names no site; `schedule list` reports it
-            schedule = read_schedule(timer.with_suffix(".service"))
-            if Path(schedule.inventory).resolve() == inventory_file.resolve():
-                yield schedule
-
-
 def _stopped_timer(schedule: DrillSchedule) -> DrillPrecheckResult | None:
-    timer = f"{unit_name(schedule.name)}.timer"
-    with suppress(Unproven):  # a watch that cron starts cannot reach the user's systemd
-        if systemd.read_properties(timer, "ActiveState").get("ActiveState") != "active":
-            start = " ".join([*systemd.systemctl_prefix(), "start", timer])
-            obstacle = RunRefusalReason(key="timer", text=f"its timer is stopped: {start}")
-            return DrillPrecheckResult(obstacles=(obstacle,))
+    if text := systemd.describe_stopped_timer(unit_name(schedule.name)):
+        return DrillPrecheckResult(obstacles=(RunRefusalReason(key="timer", text=text),))
     return None

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from blackstart.cli.discover import _merge_into_file
+from blackstart.cli.discover_merge import add_entries
 from blackstart.drivers.ssh import known_hosts
 from blackstart.errors import DocumentError, InventoryError, UsageError
 from blackstart.loader.ansible import read_ansible
@@ -52,7 +52,7 @@ def test_yaml_input_files_load_with_a_utf8_utf16_or_utf32_byte_order_mark(
         load(inventory_with_changes(marked(SITE), {"site": "other"}, tmp_path / "copy")).site
         == "other"
     )
-    _merge_into_file(marked(SITE), {("nodes",): {"new": {"address": "192.0.2.10", "role": "host"}}})
+    add_entries(marked(SITE), {("nodes",): {"new": {"address": "192.0.2.10", "role": "host"}}})
     assert list(load(tmp_path / "file").nodes) == ["box", "new"]
 
 

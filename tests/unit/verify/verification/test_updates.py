@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
+from blackstart.loader.inventory import load
 from blackstart.model.values.observed import Observed
 from blackstart.observe.hoststate.model import (
     ContainerState,
@@ -18,10 +19,11 @@ from blackstart.observe.hoststate.model import (
 )
 from blackstart.observe.hoststate.updates.software import InstalledSoftware, PackageDetails
 from blackstart.verify.verification.previous_boot import PreviousBoot
+from blackstart.verify.verification.stored_states import memory_file, read_memory
 from tests.support.verify.scripted_host import NGINX, PHOTOS, Home, scripted_home
 
 OLD, NEW, NOW = "a" * 12, "b" * 12, 1_000_000
-PACKAGES = {"photos": "1.0", "photos-data": "1.0", "libjpeg": "8"}
+PACKAGES = {"photos": "1.0", "photos-data": "1.0", "libjpeg": "8", "passwd": "4.13"}
 
 
 @dataclass
@@ -251,6 +253,12 @@ def test_stop_during_the_upgrade_is_not_taken_for_the_owners(home, unit, is_alar
 @pytest.mark.parametrize(("is_pristine", "is_alarm"), [(False, False), (True, True)])
 def test_new_port_is_a_move_only_if_the_owner_has_edited_the_settings(home, is_pristine, is_alarm):
     home.upgrade(photos="2.0")
-    home.photos_port, home.edited = 2343, ("/etc/photos/photos.conf",)
-    home.package_details.pristine.update(home.edited * is_pristine)
+    settings = "/etc/photos/photos.conf"
+    home.photos_port, home.edited = 2343, (settings, f"{settings}.dpkg-old")
+    home.package_details.pristine.update([settings] * is_pristine)
     assert home.watch().startswith("NO-GO") is is_alarm
+
+
+def test_stored_version_of_a_package_is_not_masked_for_its_name(home):
+    record = read_memory(memory_file(load(home.file), "nas"))
+    assert record.updates[-1].software.packages == PACKAGES
