@@ -200,7 +200,8 @@ def close_if_abandoned(directory: Path) -> None:
     except Refusal:  # the first half is still running
         return
     except (BlackstartError, OSError, ValueError) as error:
-        echo(f"blackstart: cannot close the reboot drill in {directory}: {error}", err=True)
+        if (directory / CHECKPOINT).exists():  # otherwise, the second half has just finished
+            echo(f"blackstart: cannot close the reboot drill in {directory}: {error}", err=True)
 
 
 def check(inventory_file: Path) -> None:

@@ -54,7 +54,7 @@ def status(inventory_file: str, drills: Path, wait: bool) -> None:
 def _follow_drills(drills: Path, site: str) -> list[Path]:
     """Print the log of the running drills until they have ended, and return their directories."""
     followed: dict[Path, None] = {}
-    printed = idle_polls = 0
+    printed, idle_polls = -1, 0  # of the earlier lines, only the last is shown
     for poll in count(1):
         if running := find_running_drill(drills, site):
             followed[running], idle_polls = None, 0

@@ -167,7 +167,7 @@ def _edit_item(text: str, node: _Node, items: list[object]) -> str | None:
     for index, child in enumerate(node.values):
         if items[index : index + 1] == [child.data]:
             continue
-        if len(items) < len(node.values):
+        if len(items) < len(node.values) or node.data[index + 1 : index + 2] == [items[index]]:
             return _delete_lines(text, child.start, child.end)
         return text[: child.start] + format_flow(items[index]) + text[child.end :]
     return None

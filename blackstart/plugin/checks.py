@@ -157,7 +157,7 @@ class FindingsPlugin:
         return None if leave is None else f"accepted until {leave.until}: {leave.reason}"
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """List the warnings and accepted findings, and count the shipped checks that did not run."""
+        """List the warnings and accepted findings, and count the checks that did not run."""
         if self._suppressed:
             count = len({finding.check for finding in self._suppressed})
             terminalreporter.write_line(f"UNPROVEN: {SUPPRESSED.problem} ({count} affected)")

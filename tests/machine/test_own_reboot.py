@@ -256,3 +256,31 @@ def test_reboot_is_refused_until_the_typed_sudo_password_is_stored(host):
     blackstart(host, "history --json history.json")
     (drill,) = json.loads(host.console("cat /srv/site/history.json").check())["drills"]
     assert {attempt["verdict"] for attempt in drill["attempts"]} == {"unproven", "pass"}
+
+
+def test_reboot_that_an_inhibitor_delays_is_still_judged(host):
+    host.console(
+        "echo InhibitDelayMaxSec=80 >>/etc/systemd/logind.conf; systemctl restart systemd-logind; "
+        "systemd-run systemd-inhibit --what=shutdown --mode=delay sleep infinity"
+    ).check()
+
+    result = blackstart(host, f"{DRILL} --waive blockers=inhibitor")
+    assert "RUNNING" in blackstart(host, "status").output, result
+    host.wait_until_off()
+    host.boot()
+
+    blackstart(host, "status --wait")
+    assert read_only_attempt(host)["verdict"] in ("pass", "fail")
+
+
+def test_record_has_the_cause_that_kept_the_second_half_from_judging(host):
+    run_first_half(host)
+    inventory = "/run/host/root/srv/site/home.yaml"
+    host.run_program("sed", "-i", "s/^site:/stie:/", inventory).check()
+    host.boot()
+    wait_for_second_half(host)
+    host.console("sed -i s/^stie:/site:/ /srv/site/home.yaml").check()
+
+    attempt = read_only_attempt(host)
+    assert (attempt["verdict"], "stie" in attempt["reason"]) == ("unproven", True)
+    assert host.console(LEFTOVERS).check() == ""

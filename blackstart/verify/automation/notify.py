@@ -171,7 +171,7 @@ def _describe_next_steps(
         is_fine = all(recorded_verdict(drill.journal) is Verdict.PASS for drill in recorded)
         return [] if is_fine else [f"{subject} is not blocked, and tries again at its next time."]
     return [
-        f"{subject} is blocked:",
+        f"{subject} is blocked until you do this:",
         *(shorten(with_absolute_paths(f"  {text}"), None) for text in obstacles),
     ]
 

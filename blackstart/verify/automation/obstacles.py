@@ -8,6 +8,7 @@ from contextlib import suppress
 from datetime import date
 from pathlib import Path
 
+from blackstart.drills.faults.base import FaultPlan, FaultReversibility
 from blackstart.drills.safety.guards.practised import NEEDED, count_watched_passes
 from blackstart.drills.safety.halt import halt_reason
 from blackstart.drills.safety.journal import first_entries, journals
@@ -17,9 +18,11 @@ from blackstart.model.results.finding import OPEN_FAULT
 from blackstart.model.site.consent_hint import consent_command
 from blackstart.model.values.text import count
 from blackstart.reports.drill.directory import RecordedDrill, read_site_drills
+from blackstart.reports.drill.summary import summary_of
 from blackstart.reports.findings.drill_runs import stored_plans
 from blackstart.runtime.invocation import blackstart_command
 from blackstart.verify.verification.blockers import drill_blockers
+from blackstart.verify.verification.open_failures import repair_step
 from blackstart.verify.verification.status import SiteStatus
 
 
@@ -55,14 +58,19 @@ def find_obstacles(
 def _obstacles_to(
     drill: RecordedDrill, status: SiteStatus, schedule: str, day: date
 ) -> Iterator[str]:
-    inventory, begin, plans = (
-        status.inventory,
-        drill.begin_entry.data,
-        stored_plans(drill.directory),
-    )
+    inventory, begin = status.inventory, drill.begin_entry.data
+    stored = stored_plans(drill.directory)
+    plans = stored or [  # a refused drill has recorded none
+        FaultPlan(begin["fault"], target, FaultReversibility.SELF_HEALING, (), ())
+        for target in begin["targets"]
+    ]
     for plan in plans:
-        for blocker in drill_blockers(status, plan.fault, plan.target, plan.blast_radius):
-            yield "; ".join(filter(None, (blocker.text, blocker.remedy)))
+        blockers = drill_blockers(status, plan.fault, plan.target, plan.blast_radius)
+        yield from (str(blocker) for blocker in blockers if not blocker.of_drill)
+        if lost := {item.of_drill.id: item.of_drill for item in blockers if item.of_drill}:
+            yield repair_step([*lost.values()])
+            close = blackstart_command(f"findings close {' '.join(lost)}")
+            yield f"or, to accept the loss: {close}"
         for host, fault in plan.required_consents:
             consent = inventory.may_break(host).get(fault)
             if consent is None or consent.until < day:
@@ -70,9 +78,11 @@ def _obstacles_to(
                 yield f"{host} has no consent to {fault} on {day}; to give it: {command}"
     if schedule and plans:
         plan, scenario = plans[0], begin["scenario"]
-        record = drill.directory.parent, inventory.site, scenario, plan.strength
+        record = drill.directory.parent, inventory.site, scenario, summary_of(drill).strength
         passes = min(
-            count_watched_passes(*record, begin.get("test_id", ""), plan=plan, guest=guest)
+            count_watched_passes(
+                *record, begin.get("test_id", ""), plan=plan if stored else None, guest=guest
+            )
             for guest in plan.restored_guests or [""]
         )
         if passes < NEEDED:

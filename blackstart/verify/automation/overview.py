@@ -11,6 +11,7 @@ from blackstart.model.results.verdict import Verdict
 from blackstart.model.values.ages import format_age
 from blackstart.model.values.text import count, join_first
 from blackstart.reports.colours import COLOURS
+from blackstart.reports.history.hosts import VerificationMethod
 from blackstart.reports.history.status import StoredSiteStatus
 from blackstart.reports.history.verifications import describe_problem
 from blackstart.runtime.invocation import blackstart_command
@@ -35,7 +36,10 @@ MAX_NAMED = 3
 def overview_lines(status: StoredSiteStatus, inventory_file: Path) -> list[Line]:
     """Return the headline, and the lines about reboots, drills, open findings and timers."""
     headline, now = status.headline, datetime.now(UTC)
-    text = ": ".join(filter(None, (status.inventory.site, headline.text, headline.detail)))
+    separator = ". " if headline.verdict is Verdict.PASS else ": "
+    text = (
+        f"{status.inventory.site}: {separator.join(filter(None, (headline.text, headline.detail)))}"
+    )
     if status.history.running:
         text += f"; follow it: {blackstart_command('status --wait')}"
     reboot, others = [*_describe_reboots(status, now)], [*_describe_open(status)]
@@ -57,16 +61,23 @@ def _describe_reboots(status: StoredSiteStatus, now: datetime) -> Iterator[str]:
     """Yield a line for each decision, with the nodes that share it."""
     nodes: dict[tuple[str, str], list[str]] = {}
     verify = blackstart_command("verify")
+    if status.history.running:  # its fault is open, and is no finding
+        yield "not while a drill is running"
+        return
+    drills = {host.name: host.results.get(VerificationMethod.DRILL) for host in status.hosts}
     for node in status.inventory.nodes:
         reboot = PlannedOperation(kind=REBOOT, node=node)
         decision = decide(status.findings, reboot, status.inventory, status.today)
+        word, drill = decision.word.upper(), drills.get(node)
         if problems := decision.blockers or decision.unseen:
             reason = describe_problem(problems[0])
         elif status.last is not None and decision.verdict is Verdict.PASS:
             reason = f"verified {format_age(status.last.taken_at, now)}"
+        elif drill and drill.verdict is Verdict.PASS:
+            word, reason = "PASS", f"came back {format_age(drill.at, now)}; to check now: {verify}"
         else:
             reason = f"not verified yet; run: {verify}"
-        nodes.setdefault((decision.word.upper(), reason), []).append(node)
+        nodes.setdefault((word, reason), []).append(node)
     for (word, reason), names in nodes.items():
         yield f"{word} for {join_first(names, MAX_NAMED)}: {reason}"
 

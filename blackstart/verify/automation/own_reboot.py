@@ -30,7 +30,7 @@ from blackstart.verify.automation.schedule import read_schedule, unit_name
 from blackstart.verify.automation.schedule_result import describe_exit_code, save_outcome
 
 NOT_JUDGED = "is up, but the drill could not be judged or stored"
-DELIVERY_S = 600
+DELIVERY_S, PAUSE_S = 600, 15
 
 
 def announce_reboot(inventory: Inventory, node: str, due: datetime) -> list[str]:
@@ -73,7 +73,7 @@ def report_unjudged_reboot(contact: FallbackContact, cause: str) -> None:
 
     with suppress(RetryError):
         Retrying(
-            retry=retry_if_result(bool), stop=stop_after_delay(DELIVERY_S), wait=wait_fixed(15)
+            retry=retry_if_result(bool), stop=stop_after_delay(DELIVERY_S), wait=wait_fixed(PAUSE_S)
         )(deliver)
 
 

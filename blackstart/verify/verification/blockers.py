@@ -24,6 +24,7 @@ class DrillBlocker:
         remedy: What the owner can do, with the commands.
         fix: The repair that the finding suggests.
         needs_verify: Whether a plain ``verify`` would read its subject again.
+        of_drill: The finding, if a drill has made it.
     """
 
     key: str
@@ -31,9 +32,11 @@ class DrillBlocker:
     remedy: str = ""
     needs_verify: bool = False
     fix: str = ""
+    of_drill: TrackedFinding | None = None
 
     def __str__(self) -> str:
-        return append_fix(f"{self.text}; {self.remedy}" if self.remedy else self.text, self.fix)
+        fix = "" if append_fix("", self.fix) in self.text else self.fix
+        return append_fix(f"{self.text}; {self.remedy}" if self.remedy else self.text, fix)
 
 
 def drill_blockers(
@@ -58,7 +61,7 @@ def drill_blockers(
     of_drills = [finding for finding, _ in tracked if finding.source != VERIFY]
     untracked = [own for own in blocking.values() if all(own is not pair[1] for pair in tracked)]
     blockers = [
-        replace(_of_drill(status, finding, of_drills), fix=result.fix)
+        replace(_of_drill(status, finding, of_drills), fix=result.fix, of_drill=finding)
         for finding, result in tracked
         if finding.source != VERIFY
     ]

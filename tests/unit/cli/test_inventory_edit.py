@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import stat
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -22,7 +23,7 @@ from blackstart.drivers.base import CommandResult
 from blackstart.drivers.sudo import SudoSession
 from blackstart.errors import BlackstartError, UsageError
 from blackstart.loader.inventory import load, parse
-from blackstart.model.site.consent_hint import consent_command
+from blackstart.model.site.consent_hint import accept_command, consent_command
 from blackstart.runtime.invocation import repeating_options
 from tests.support.drills import command_line
 from tests.support.guards.allow import run_printed_commands
@@ -299,3 +300,55 @@ def test_unusable_sudo_password_is_not_stored(file, secrets, stdin, message):
 def test_root_needs_no_sudo_password(file):
     file.write_text(SITE.replace("user: anna", "user: root"))
     assert "needs no sudo password" in run(file, "sudo-password", "nas")
+
+
+@pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}", "-x"])
+def test_printed_command_accepts_an_item_with_special_characters(file, item):
+    arguments = shlex.split(accept_command("some_check", "nas", [item]))
+    run(file, *arguments[arguments.index("accept") :])
+    (entry,) = load(file).accept
+    assert (entry.check, entry.target, entry.item) == ("some_check", "nas", item)
+    assert file.read_text().startswith(SITE)
+
+
+def test_entry_is_renewed_in_place_and_the_others_keep_their_comments(file):
+    others = "  - path: hosts/a  # mine\n    reason: old\n    until: 2020-01-01\n"
+    file.write_text(
+        f"{SITE}tolerate:\n{others}  - {{path: hosts/b, reason: old, until: 2020-01-01}}\n"
+    )
+    run(file, "tolerate", "hosts/b", "hosts/*", "--reason", "new: yes", *UNTIL)
+    entries = [(entry.path, entry.reason, entry.until.year) for entry in load(file).tolerate]
+    assert entries == [
+        ("hosts/a", "old", 2020),
+        ("hosts/b", "new: yes", 2099),
+        ("hosts/*", "new: yes", 2099),
+    ]
+    assert others in file.read_text()
+
+
+def test_acceptance_of_an_item_does_not_replace_that_of_another(file):
+    for item in ("a", "b", "a"):
+        run(file, "accept", "some_check", "nas", f"--item={item}", "--reason=known", *UNTIL)
+    assert [entry.item for entry in load(file).accept] == ["a", "b"]
+
+
+def test_power_returns_is_recorded_and_renewed(file):
+    for seen in ("pulled the plug", "set in the firmware"):
+        run(file, "power-returns", "app", "--seen", seen, *UNTIL)
+        assert load(file).nodes["app"].power_returns.seen == seen
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("power-returns", "vm", "--seen=yes", *UNTIL),
+        ("accept", "Not A Check", "nas", "--reason=known", *UNTIL),
+        ("accept", "some_check", "nas", "--reason= ", *UNTIL),
+        ("tolerate", "hosts/a", "--reason=known", "--until=2020-01-01"),
+        ("tolerate", "nowhere/a", "--reason=known", *UNTIL),
+    ],
+)
+def test_invalid_entry_changes_nothing(file, arguments):
+    with pytest.raises(UsageError):
+        run(file, *arguments)
+    assert file.read_text() == SITE

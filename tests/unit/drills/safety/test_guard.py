@@ -192,3 +192,24 @@ def test_drill_is_refused_when_two_affected_nodes_together_hold_the_votes_needed
     request = request_for(tmp_path, lies=SimulatedFailures(votes=3))
     both = replace(request, plan=replace(request.plan, nodes_down=("a1", "a2")))
     assert "without a1 and a2, the Proxmox VE cluster has 1 of 3" in refusal("quorum", both)
+
+
+@pytest.mark.parametrize(
+    ("part", "value", "problem"),
+    [
+        ("containers", (), "does not run"),
+        ("containers", None, "could not be read"),
+        ("sentinel_sha256", "", "does not exist"),
+    ],
+)
+def test_compose_project_that_could_only_be_unproven_refuses_the_drill(
+    tmp_path, part, value, problem
+):
+    request = request_for(tmp_path)
+    project = request.facts.compose["web"]
+    project = project.model_copy(
+        update={part: getattr(project, part).model_copy(update={"value": value})}
+    )
+    facts = request.facts.model_copy(update={"compose": {"web": project}})
+    assert "healthy" not in refusals(request)
+    assert problem in refusals(replace(request, facts=facts))["healthy"]

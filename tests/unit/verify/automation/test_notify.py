@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from apprise import Apprise
 
 from blackstart.drills.safety.journal_append import TOLD
 from blackstart.drills.safety.site_lock import hold_site_lock
@@ -106,7 +107,7 @@ def test_drills_of_one_run_are_sent_in_one_notification_with_the_worst_result_fi
     heads = [line.split(":")[0] for line in found.body.splitlines() if not line.startswith(" ")]
     assert heads == [
         "FAIL test_node_reboot[pve2]",
-        "UNPROVEN test_node_reboot[pve1]",
+        "REFUSED test_node_reboot[pve1]",
         "PASS test_node_reboot[pve1]",
         "slower",
     ]
@@ -238,7 +239,7 @@ def test_only_unattended_drills_send_notifications(receiver: Receiver, tmp_path:
         make(drills, Story(refused=("window: closed",)), 3)
         other = make(drills, Story(refused=("x",), site="home"), 4)
     (entry,) = read_directory(drills / "20260101-030000-test_node_reboot-pve1").journal.of(TOLD)
-    assert entry.data["title"].startswith("UNPROVEN rack: test_node_reboot[pve1]: refused")
+    assert entry.data["title"].startswith("REFUSED rack: test_node_reboot[pve1]: ")
     assert entry.data["to"] == [{"service": "JSON", "arrived": True, "why": ""}]
     assert "s3cret" not in json.dumps(entry.data)
     assert read_directory(other).journal.of(TOLD) == (), "another site has its own messages"
@@ -354,3 +355,20 @@ def test_drill_results_directory_comes_from_the_drills_option_or_defaults_to_rep
     words: tuple[str, ...], where: str
 ) -> None:
     assert telling.drills_directory(words) == Path(where)
+
+
+@pytest.mark.parametrize("scheme", ["ntfy://127.0.0.1/a", "gotify://127.0.0.1/a", "pover://a@b"])
+def test_failure_has_a_higher_priority_unless_the_url_sets_one(monkeypatch, scheme):
+    services = []
+    monkeypatch.setattr(
+        notify, "_send_to_url", lambda url, *_: services.append(Apprise.instantiate(url))
+    )
+    for query, verdict in ("", Verdict.PASS), ("", Verdict.FAIL), ("?priority=low", Verdict.FAIL):
+        monkeypatch.setenv("TO", scheme + query)
+        telling.send_message(["env:TO"], Notification(verdict, "title", "body"))
+    usual, high, low = (
+        Apprise.instantiate(scheme + query).priority
+        for query in ("", "?priority=high", "?priority=low")
+    )
+    assert [service.priority for service in services] == [usual, high, low]
+    assert usual != high

@@ -269,7 +269,7 @@ def test_scheduled_run_that_ends_before_any_drill_is_recorded_as_missed(
     assert missed.why == "the run ended with exit code 2 before any drill started"
 
 
-@pytest.mark.parametrize(("installed_days_ago", "missed_count"), [(1, 0), (3, 1)])
+@pytest.mark.parametrize(("installed_days_ago", "missed_count"), [(1, 0), (3, 1), (-365, 1)])
 def test_run_is_missed_only_once_and_only_if_it_was_due_since_the_installation(
     tmp_path, monkeypatch, installed_days_ago, missed_count
 ):
@@ -400,3 +400,13 @@ def test_calendar_must_keep_outages_apart(home, monkeypatch, options, takes_host
     assert systemd.is_installed("blackstart-weekly") is is_added
     assert isinstance(result.exception, UsageError) is not is_added
     assert result.stdout.count(" UTC") == 3 * is_added
+
+
+def test_schedule_of_the_same_name_is_replaced_but_not_that_of_another_site(home, tmp_path):
+    service = tmp_path / "blackstart-weekly.service"
+    assert (home().exit_code, home("", "--on", "Sun").exit_code) == (0, 0)
+    assert read_schedule(service).calendar == "Sun"
+
+    service.write_text(service.read_text().replace('"site":"home"', '"site":"office"'))
+    assert isinstance(home().exception, UsageError)
+    assert read_schedule(service).site == "office"

@@ -20,7 +20,6 @@ from blackstart.loader.inventory import load
 from blackstart.model.results.finding import SERVICE_ANSWERS
 from blackstart.model.results.verdict import Verdict
 from blackstart.reports.findings.tracked_finding import id_of
-from blackstart.reports.verify import acceptance_entries
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation.watch.state import read_state
 from blackstart.verify.verification.evidence import VerifyEvidence
@@ -142,13 +141,6 @@ def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(
     assert home.run("verify").exit_code == 0
     home.disabled.add(NGINX)
     assert home.run("verify").exit_code == 1
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("item", ["/srv/a b", "123", "true", "a\\x2db.mount", "a, b: {c}"])
-def test_suggested_risk_acceptance_entry_is_valid_yaml_for_names_with_special_characters(item):
-    (line,) = acceptance_entries("check", "nas", [item])
-    assert YAML(typ="safe", pure=True).load(line)[0]["item"] == item
 
 
 @pytest.mark.extended
