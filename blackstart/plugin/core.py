@@ -441,6 +441,7 @@ def _service_source(metafunc: pytest.Metafunc) -> ServiceLister:
         return sources.SimulatedServiceLister(config.stash[SIMULATED].world)
     if TWINS in config.stash:
         return sources.TwinServiceLister(config.stash[TWINS].plan)
+    _leave_out_removed_services(metafunc)
     inventory = _inventory_of(config)
     if config.stash.get(UNASKED, False) or overrides_site_fixtures(metafunc):
         return sources.ServiceLister(inventory)
@@ -529,8 +530,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """Generate a drill for each consenting target, and a check for each guest or server."""
     check, stash = metafunc.definition.get_closest_marker("check"), metafunc.config.stash
     is_real = SIMULATED not in stash and TWINS not in stash
-    if metafunc.definition.get_closest_marker("drill") and _reads_real_site(metafunc):
-        stash[INVENTORY] = without_removed_services(metafunc.config, stash[INVENTORY])
+    if metafunc.definition.get_closest_marker("drill"):
+        _leave_out_removed_services(metafunc)
     if check and INVENTORY in stash and is_real and not stash.get(UNASKED, False):
         prepare_checks(metafunc, stash[INVENTORY])
     if check and "guest" in metafunc.fixturenames and not is_provided_by_user(metafunc, "guest"):
@@ -546,13 +547,16 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     parametrize_restores(metafunc, lambda: _inventory_of(metafunc.config))
 
 
-def _reads_real_site(metafunc: pytest.Metafunc) -> bool:
-    """Return whether this run's drills, or their plans, will contact the user's own hosts."""
-    options, inventory = metafunc.config.option, metafunc.config.stash.get(INVENTORY, None)
+def _leave_out_removed_services(metafunc: pytest.Metafunc) -> None:
+    """Update the run's inventory, if its drills or their plans contact the user's own hosts."""
+    config, options = metafunc.config, metafunc.config.option
+    inventory = config.stash.get(INVENTORY, None)
     if inventory is None or inventory.rack or options.simulated or options.twin:
-        return False
+        return
     is_run = (options.arm == inventory.site or options.plan) and not options.collectonly
-    return bool(is_run) and not overrides_site_fixtures(metafunc)
+    if is_run and not overrides_site_fixtures(metafunc):
+        connect = partial(connect_site, config, inventory, None)
+        config.stash[INVENTORY] = without_removed_services(config, inventory, connect)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

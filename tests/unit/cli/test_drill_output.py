@@ -101,7 +101,8 @@ def test_drill_output_on_a_terminal_has_colour_a_progress_line_and_no_split_word
     (home / "world.yaml").write_text("node_moves: {nuc1: 192.0.2.99}\n")
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("4H", 24, 60, 0, 0))
-    settings = {"PYTHONPATH": str(ROOT), "TERM": "xterm", "COLUMNS": "60"}
+    settings = {"PYTHONPATH": str(ROOT), "TERM": "xterm"}
+    monkeypatch.delenv("COLUMNS", raising=False)  # only the terminal knows its width
     words = ["drill", "--simulated", "--inventory=home.yaml", "--world=world.yaml"]
     with subprocess.Popen(
         [preloaded.executable(), "-m", "blackstart", *words],
@@ -126,3 +127,9 @@ def test_drill_output_on_a_terminal_has_colour_a_progress_line_and_no_split_word
     plain = [re.sub(r"\x1b\[[\d;]*m", "", line) for line in kept]
     rows = [line[at : at + 61] for line in plain for at in range(0, len(line), 60)]
     assert not [row for row in rows if len(row) > 60 and " " not in row[59:] and "/" not in row]
+
+
+@pytest.mark.extended
+def test_drill_runs_in_a_directory_whose_name_has_a_variable(tmp_path):
+    ran = run(tmp_path / "my $HOME", "blackstart", "drill", "--simulated")
+    assert (ran.code, bool(ran.drills)) == (0, True), ran.said

@@ -299,3 +299,14 @@ def test_path_of_a_built_in_scenario_is_not_shadowed_by_a_user_scenario_of_the_s
     Path("scenarios").mkdir()
     Path("scenarios/test_restore.py").write_text("def test_restore(): ...\n")
     assert shipped_argument(name) == f"{PACKAGE}/{name}"
+
+
+@pytest.mark.parametrize(("severity", "exit_code"), [("warning", 0), ("critical", 1)])
+def test_check_fails_plain_pytest_only_if_it_would_block_verify(folder, severity, exit_code):
+    folder.path.joinpath("checks/test_mine.py").write_text(
+        f"import pytest\n@pytest.mark.claim(severity={severity!r})\n"
+        "def test_paper():\n    assert False, 'the printer is out of paper'\ndef test_ink(): ...\n"
+    )
+    result = inline_pytest.run(folder, "--inventory", "lab.yaml", "checks", "--shipped=none")
+    assert result.ret == exit_code
+    result.stdout.fnmatch_lines(["*the printer is out of paper*"])

@@ -6,6 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from blackstart.drills.safety.site_lock import hold_site_lock
+from blackstart.drills.safety.state_directory import machine_directory
+from blackstart.drivers.time import SystemClock
+from blackstart.model.site.removed_services import RemovedServices
 from blackstart.plugin.service_source import LiveServiceLister
 from tests.support.common import inline_pytest
 from tests.support.drills.plugin_runner import inventory_text
@@ -26,6 +30,9 @@ def runner(monkeypatch: pytest.MonkeyPatch) -> Runner:
     runner = Runner({"a1": stock_host()})
     site = nullcontext(SimpleNamespace(runner=runner, missing_passwords=dict))
     monkeypatch.setattr("blackstart.plugin.core.connect_site", lambda *_: site)
+    runner.removed = RemovedServices()
+    finder = "blackstart.plugin.removed_services.find_removed_services"
+    monkeypatch.setattr(finder, lambda *_: runner.removed)
     clients = {("a1", "postgresql@15-main.service"): ["pantry"]}
     monkeypatch.setattr(LiveServiceLister, "clients", lambda _: clients)
     return runner
@@ -106,3 +113,19 @@ def test_setting_applies_to_the_hosts_that_run_and_allow_the_service(
     words = "--co", "-q", "-k", "test_unit", "--set", "units=wiki"
     result = run(pytester, *words, a1={"units": ["nginx"]}, a2={"units": "all"})
     assert collected(result) == ["test_unit[a2-wiki]"]
+
+
+def test_removed_unit_gets_no_drill_and_the_others_keep_theirs(pytester, runner):
+    consent = {"units": ["notes", "nginx"]}
+    assert run(pytester, "--plan", "-k", "test_unit", a1=consent).ret == 3
+    runner.removed = RemovedServices(units={"a1": ("notes",)})
+    result = run(pytester, "--plan", "-k", "test_unit", "-v", a1=consent)
+    assert ("a1-nginx" in result.stdout.str(), "a1-notes" in result.stdout.str()) == (True, False)
+
+
+def test_service_that_another_drill_may_have_stopped_is_refused_for_the_lock(pytester, runner):
+    site = json.loads(inventory_text())["site"]
+    with hold_site_lock(site, "test_unit_outage", SystemClock(), machine_directory()):
+        result = run(pytester, "--plan", "-k", "test_unit", a1={"units": ["photos"]})
+    result.stdout.fnmatch_lines(["*is locked by * for test_unit_outage*"])
+    result.stdout.no_fnmatch_line("*named photos*")

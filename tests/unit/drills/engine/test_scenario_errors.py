@@ -744,3 +744,17 @@ def test_reason_of_a_bare_assertion_keeps_only_the_outer_explanation():
 
     assert reason.startswith("assert False; + where False = ")
     assert reason.count("where") == 1
+
+
+@pytest.mark.parametrize("has_message", [False, True])
+def test_difference_of_two_strings_is_evidence_and_not_part_of_the_reason(has_message):
+    greeting = "hello"
+    with pytest.raises(AssertionError) as plain:
+        assert greeting == "helo"
+    with pytest.raises(AssertionError) as explained:
+        assert greeting == "helo", "a typo"
+
+    judgement = judge_error((explained if has_message else plain).value, "a1")
+
+    assert judgement.reason == "a typo; " * has_message + "assert 'hello' == 'helo'"
+    assert judgement.evidence[1:3] == ("- helo", "+ hello")

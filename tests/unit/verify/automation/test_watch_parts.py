@@ -10,10 +10,11 @@ import pytest
 
 from blackstart.drivers.base import CommandResult
 from blackstart.errors import Unproven, Unreachable, UsageError
+from blackstart.model.results.verdict import Verdict
 from blackstart.verify.automation import systemd
 from blackstart.verify.automation.schedule import list_timer_files
 from blackstart.verify.automation.watch import verifying
-from blackstart.verify.automation.watch.compare import mask_measurements
+from blackstart.verify.automation.watch.compare import compare_findings, mask_measurements
 from blackstart.verify.automation.watch.fingerprint import (
     HostFingerprint,
     describe_changes,
@@ -25,6 +26,7 @@ from blackstart.verify.automation.watch.timer import (
     watch_unit,
 )
 from blackstart.verify.automation.watch.timing import due_and_deadline, next_run
+from tests.support.verify.scripted_host import finding
 
 
 @pytest.fixture
@@ -166,3 +168,20 @@ def test_watch_run_is_unproven_when_the_verify_subprocess_exits_without_a_verdic
     monkeypatch.setattr(verifying, "VERIFY_TIMEOUT_S", timeout_s)
     with pytest.raises(Unproven, match=error):
         verifying.run_verify(Path(sys.prefix))
+
+
+@pytest.mark.parametrize(
+    ("severity", "items", "is_news"),
+    [
+        ("warning", ("news",), False),
+        ("warning", ("feeds", "news"), True),
+        ("critical", ("news",), True),
+    ],
+)
+def test_warning_that_only_names_another_container_is_not_sent_again(severity, items, is_news):
+    old, new = (
+        finding("some_check", Verdict.FAIL, f"{names} may fail", severity=severity, items=names)
+        for names in (("feeds",), items)
+    )
+    changes = compare_findings([old], [new], (), datetime.now(UTC).date())
+    assert (changes.has_news, changes.problems) == (is_news, [new])

@@ -74,3 +74,21 @@ def test_errors_of_checkers_and_commands_lose_an_echoed_value(tmp_path):
     section = sections.shell_section("test", 60, f"echo '{error}' >&2; exit 3")
     outputs = sections.run(LocalRunner(tmp_path), "box", [section], timeout_s=60)
     assert outputs["test"].error == f"exit 3: {expected}"
+
+
+def test_log_line_with_a_control_character_is_quoted_as_text(tmp_path):
+    journalctl = """case $* in *--all*) printf '[ 1.0] app[7]: error: no\\007 disk\\n' ;;
+        *) echo '[ 1.0] app[7]: [100B blob data]' ;; esac"""
+    for name, body in {"journalctl": journalctl, "systemctl": ":"}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{body}\n")
+        (tmp_path / name).chmod(0o755)
+    script = logs.log_script("app.service", state())
+    output = subprocess.run(
+        ["/bin/sh", "-c", script],
+        env={"PATH": tmp_path},
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    (line,) = logs.messages(logs.clean_lines(output.stdout.splitlines()), of_unit=True)
+    assert ("error: no" in line, "\a" in line) == (True, False)
