@@ -54,7 +54,10 @@ done <"/proc/$server/cgroup"
 
 #: login
 effective() {
-    config=$("$program" "$@" -T -C "user=$login,host=$client_name,addr=$client,laddr=$address,lport=$port" 2>&1)
+    config=$("$program" "$@" -T -C "user=$login,host=$client_name,addr=$client,laddr=$address,lport=$port" 2>&1) ||
+        return
+    # Since OpenSSH 10.4, the keywords are in mixed case.
+    config=$(printf '%s\n' "$config" | awk '{ print tolower($1) substr($0, length($1) + 1) }')
 }
 # With StrictModes, only the user and root may be able to change the file or a directory above it,
 # up to the home directory (sshd(8), "FILES"). Debian also allows the user's own group.

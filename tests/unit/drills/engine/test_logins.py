@@ -9,7 +9,11 @@ from blackstart.drivers.sections import ScriptSectionOutput
 from blackstart.observe.collect.host.boot import parse_boot_facts
 from tests.support.checks.host_boots import answers
 
-LOGIN = ("login ann 192.0.2.1 192.0.2.1 192.0.2.10 22", "socket", "keys usable /k")
+LOGIN = (
+    "login ann 192.0.2.1 192.0.2.1 192.0.2.10 22",
+    "config listenaddress 0.0.0.0:22",
+    "keys usable /k",
+)
 
 
 @pytest.mark.parametrize(

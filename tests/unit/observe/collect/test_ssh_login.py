@@ -26,7 +26,7 @@ class WithEmptyRun(LocalRunner):
         return super().run(host, inside, timeout_s=timeout_s, stdin=stdin)
 
 
-def obstacles(top, config, strict="no", logins=(LOGIN,)):
+def obstacles(top, config, strict="no", logins=(LOGIN,), convert="cat"):
     """Return the settings that would refuse the login under this sshd_config."""
     need_namespaces("mount")
     if SSHD is None:
@@ -38,8 +38,10 @@ def obstacles(top, config, strict="no", logins=(LOGIN,)):
     )
     (top / "systemd/system").mkdir(parents=True)
     (top / "systemd/system/own.service").write_text(
-        f"[Service]\nExecStart={SSHD} -D -f {top}/sshd_config\n"
+        f"[Service]\nExecStart={top}/sshd -D -f {top}/sshd_config\n"
     )
+    (top / "sshd").write_text(f'#!/bin/sh\nout=$({SSHD} "$@") && echo "$out" | {convert}\n')
+    (top / "sshd").chmod(0o755)
     shown = "Id=own.service\\nSubState=running\\nMainPID=7\\n"
     tool(top, "systemctl", f"[ $1 = show ] && printf '{shown}'")
     text = "server=7 logins='{}'\n".format("\n".join(logins))
@@ -141,3 +143,13 @@ def test_recent_logins_are_those_that_the_loaded_settings_admit(
     tool(tmp_path, "ip", "echo 192.0.2.1 dev eth0 src 192.0.2.10 uid 0")
     logins = read_recent_logins(LocalRunner(tmp_path, {}), "here")
     assert logins == [LOGIN.replace("root", user) for user in users]
+
+
+@pytest.mark.parametrize(("config", "expected"), [("", []), ("AllowUsers Root", ["AllowUsers"])])
+def test_keywords_may_have_any_case_but_values_keep_theirs(tmp_path, config, expected):
+    assert obstacles(tmp_path, config, convert="awk '{ $1 = toupper($1) } 1'") == expected
+
+
+def test_output_that_is_not_understood_is_no_verdict(tmp_path):
+    with pytest.raises(ValueError, match="listenaddress"):
+        obstacles(tmp_path, "", convert="tr ' ' =")
