@@ -168,6 +168,11 @@ def sites_with_open_drills(directory: Path) -> list[str]:
     return sorted({file.stem.rpartition(".")[0] for file in directory.glob(f"*.*{SUFFIX}")})
 
 
+def second_half_unit(site: str) -> str:
+    """Return the name of the unit that finishes a site's drill after the reboot of this machine."""
+    return f"blackstart-after-reboot-{site}.service"
+
+
 def awaits_second_half(directories: Iterable[Path]) -> bool:
     """Return whether one of these drills continues after a boot, which then publishes them all."""
     return any((directory / CHECKPOINT).exists() for directory in directories)

@@ -259,13 +259,13 @@ class StoredSiteStatus:
                 yield StatusHeadline(FAIL, "FAIL", f"{title} {how}", of_drills=True)
             elif line.verdict is UNPROVEN:
                 text = f"{title} has no result"
+                reason = line.newest_drill.reason
                 if line.newest_drill.refused:
                     text = f"{title}: the latest run was refused"
+                    reason = reason.removeprefix("refused, ")
                 elif line.last_passed_at:
                     text = f"{title}: the latest run was unproven"
-                yield StatusHeadline(
-                    UNPROVEN, "UNPROVEN", text, line.newest_drill.reason, of_drills=True
-                )
+                yield StatusHeadline(UNPROVEN, "UNPROVEN", text, reason, of_drills=True)
 
     def _present_reason(self, failure: DrillHistoryEntry) -> str:
         """Return why a drill failed or, once that has changed, what still blocks."""
@@ -314,8 +314,12 @@ class StoredSiteStatus:
             text = f"{_format_hosts_with_verb([it.name for it in unproven])} not known to come back"
             yield StatusHeadline(UNPROVEN, "UNPROVEN", text, reason)
         elif self.decision and self.decision.unseen:
-            reason = describe_problem(self.decision.unseen[0])
-            yield StatusHeadline(UNPROVEN, "UNPROVEN", "The last verify was incomplete", reason)
+            unseen, text = self.decision.unseen, "The last verify was incomplete"
+            reason = describe_problem(unseen[0])
+            if {finding.harms for finding in unseen} == {("cold-start",)}:
+                text = "Only a power cut is unproven"
+                reason += f"; {unseen[0].because.fix}" if unseen[0].because else ""
+            yield StatusHeadline(UNPROVEN, "UNPROVEN", text, reason)
 
 
 def _format_hosts_with_verb(names: Sequence[str]) -> str:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from itertools import filterfalse
 from pathlib import Path
 
+from blackstart.model.faults.strength import INSIDE_LIMITS
 from blackstart.model.hypervisors.restore_points import RESTORE_JUDGEMENT
 from blackstart.model.repairs.display import fix_lines
 from blackstart.model.results.questions import NOT_WORKING_BEFORE, repeats_comparison
@@ -23,8 +24,9 @@ from blackstart.reports.drill.key_points import (
     explain_verdict,
     setup_warnings,
 )
-from blackstart.reports.drill.summary import DrillSummary, describe_no_change, summary_of
+from blackstart.reports.drill.summary import DrillSummary, summary_of
 from blackstart.reports.findings.drill_runs import run_of_drill
+from blackstart.runtime.echoes import LEFT_OUT
 from blackstart.runtime.redaction import mask, without_log_lines
 
 TITLE, LINE = 150, 300
@@ -35,11 +37,12 @@ _OPTION_PATH = re.compile(r"(--inventory|--drills) ('[^']+'|[^\s;]+)")
 
 @dataclass(frozen=True, slots=True)
 class Notification:
-    """A notification in plain text."""
+    """A notification in plain text. A failure is always urgent."""
 
     verdict: Verdict
     title: str
     body: str
+    is_urgent: bool = False
 
 
 def compose_drill_message(
@@ -93,17 +96,21 @@ def compose_message(
 ) -> Notification:
     """Build a notification, with a short title and lines; indented causes and fixes stay whole."""
     title = shorten(f"{word or verdict.upper()} {site}: {headline}", TITLE)
-    body = (shorten(line, None if line.startswith(" ") else LINE) for line in lines)
+    body = [shorten(line, None if line.startswith(" ") else LINE) for line in lines]
+    if any(LEFT_OUT in line for line in body):
+        body.append(
+            f"{LEFT_OUT} stands for a log line, which is not sent because it may be private."
+        )
     return Notification(verdict, title, "\n".join(body))
 
 
 def _headline(recorded: RecordedDrill, summary: DrillSummary) -> str:
-    """Return the reason of a drill's verdict. The body has those of a refusal."""
+    """Return the reason of a drill's verdict, without the remedies of a refusal."""
     if summary.several is not None and summary.verdict is Verdict.PASS:
         return str(summary.several)
     if summary.refused:
-        waiting = "; an update is waiting" * bool(summary.pending_reboot)
-        return f"{describe_no_change(has_user_code=summary.user_code)}{waiting}"
+        reasons = (re.split(r"[;\n(]", reason)[0].strip() for reason in summary.refused)
+        return "; ".join([*["an update is waiting"] * bool(summary.pending_reboot), *reasons])
     guests = [result.target for result in summary.invariants if result.name == RESTORE_JUDGEMENT]
     if guests and summary.verdict is Verdict.PASS:
         return f"restored and tested {', '.join(guests)}"
@@ -127,17 +134,6 @@ def _describe_drill(
     yield from (f"  {text}" for text in describe_updates(summary))
     if summary.open_faults:
         yield f"  to revert the fault: {recorded.command_line('recover')}"
-    for down in recorded.still_down:
-        yield f"  still down: {down.name}"
-        yield from fix_lines(down.fix, "    ")
-    if recorded.restarted_by_undo:
-        yield f"  the undo restarted {recorded.restarted_by_undo}"
-    for warning in filterfalse(listed.__contains__, setup_warnings(recorded, summary)):
-        listed.add(warning)
-        yield f"  warning: {warning}"
-    for host in summary.hosts:
-        if names := [item.name for item in host.coverage.prior_failures] if host.coverage else []:
-            yield f"  {NOT_WORKING_BEFORE} the drill, on {host.host}: {join_first(names, MOST)}"
     new = [cause for cause in causes if cause not in listed]
     for cause in new[:MOST]:
         listed.add(cause)
@@ -148,7 +144,20 @@ def _describe_drill(
         yield f"  and {len(new) - MOST} more"
     if len(new) < len(causes):
         yield f"  {count(len(causes) - len(new), 'cause')} as above"
-    yield from (f"  {text}" for text in describe_inside_limits(summary))
+    for down in recorded.still_down:
+        order = "; once the cause is repaired:" if causes and down.fix else ""
+        yield f"  still down: {down.name}{order}"
+        yield from fix_lines(down.fix, "    ")
+    if recorded.restarted_by_undo:
+        yield f"  the undo restarted {recorded.restarted_by_undo}"
+    for warning in filterfalse(listed.__contains__, setup_warnings(recorded, summary)):
+        listed.add(warning)
+        yield f"  warning: {warning}"
+    for host in summary.hosts:
+        if names := [item.name for item in host.coverage.prior_failures] if host.coverage else []:
+            yield f"  {NOT_WORKING_BEFORE} the drill, on {host.host}: {join_first(names, MOST)}"
+    limits = describe_inside_limits(summary)  # the headline of a pass has the first in short
+    yield from (f"  {text}" for text in limits if causes or text != INSIDE_LIMITS)
     yield f"  evidence: {recorded.directory.absolute()}"
 
 

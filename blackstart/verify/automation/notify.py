@@ -166,7 +166,10 @@ def _describe_next_steps(
         return [shorten(with_absolute_paths(f"  {text}"), None) for text in obstacles]
     if is_refused:  # the refusal has its own remedies
         retry = blackstart_command(f"schedule run {name}")
-        return [f"{subject} tries again at its next time. To run its drill sooner: {retry}"]
+        return [
+            f"No fault was injected. {subject} tries again at its next time.",
+            f"  to run its drill sooner: {retry}",
+        ]
     if not obstacles:
         is_fine = all(recorded_verdict(drill.journal) is Verdict.PASS for drill in recorded)
         return [] if is_fine else [f"{subject} is not blocked, and tries again at its next time."]
@@ -293,7 +296,13 @@ def send_message(
     def send_to(urls: Mapping[str, str]) -> Mapping[str, str]:
         good = notification.verdict is Verdict.PASS
         title, body = map(without_log_lines, (notification.title, notification.body))
-        return send(urls, title, body, good=good, urgent=notification.verdict is Verdict.FAIL)
+        return send(
+            urls,
+            title,
+            body,
+            good=good,
+            urgent=notification.is_urgent or notification.verdict is Verdict.FAIL,
+        )
 
     return _deliver_to_references(references, send_to, service_name)
 

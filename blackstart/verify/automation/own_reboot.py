@@ -2,6 +2,7 @@
 
 import os
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 
@@ -56,11 +57,13 @@ def report_unjudged_reboot(contact: FallbackContact, cause: str) -> None:
     """
     lines = [
         f"  cause: {cause}",
-        "Nothing is known about its services, and no drill runs until the cause is removed.",
-        f"  then run: {contact.command}",
+        "Its services may be down, and no drill runs until you have removed the cause.",
+        f"  then check the services: {contact.command}",
     ]
     headline = f"{contact.node} {NOT_JUDGED}"
-    notification = compose_message(Verdict.UNPROVEN, contact.site, headline, lines)
+    notification = replace(
+        compose_message(Verdict.UNPROVEN, contact.site, headline, lines), is_urgent=True
+    )
     with suppress(OSError):
         os.chdir(contact.directory)
     pending = contact.to

@@ -91,7 +91,7 @@ def test_message_says_that_the_server_is_up_and_why(drill, sent, monkeypatch, sp
     assert [references for references, _ in sent] == [("file:a", "file:b"), ("file:b",)]
     message = sent[0][1]
     assert message.title.startswith("UNPROVEN rack: pve1 is up")
-    assert cause in message.body
+    assert (cause in message.body, message.is_urgent) == (True, True)
 
 
 def test_stored_drill_needs_no_such_message(drill, sent):

@@ -8,11 +8,12 @@ import pytest
 
 from blackstart.cli import status as status_command
 from blackstart.cli.main import GROUPS
-from blackstart.drills.safety.open_drills import CHECKPOINT
+from blackstart.drills.safety.open_drills import CHECKPOINT, second_half_unit
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
 from blackstart.loader.inventory import load
+from blackstart.reports.history import running
 from blackstart.runtime.directories import DRILLS
 from blackstart.verify.automation import notify, systemd
 from blackstart.verify.automation.schedule import DrillSchedule, format_service
@@ -150,6 +151,8 @@ def test_refused_run_reports_itself_and_not_the_drill_that_is_running(home, monk
 @pytest.mark.parametrize("is_between_halves", [False, True])
 def test_running_drill_is_shown_as_running_and_followed(home, monkeypatch, is_between_halves):
     directory = make(home.path / DRILLS, Story(node="nas", stops_after="fault.injected"))
+    monkeypatch.setattr(running, "UNIT_DIRECTORIES", [home.path])
+    (home.path / second_half_unit("rack")).touch()
     lock = hold_site_lock("rack", "test", SystemClock(), machine_directory())
     (directory / CHECKPOINT).touch() if is_between_halves else lock.__enter__()
 
@@ -170,6 +173,12 @@ def test_running_drill_is_shown_as_running_and_followed(home, monkeypatch, is_be
 
     monkeypatch.setattr(status_command.time, "sleep", finish)
     assert status(home, "--wait")[0] == 0
+
+
+def test_drill_whose_second_half_has_ended_is_not_running(home):
+    directory = make(home.path / DRILLS, Story(node="nas", stops_after="fault.injected"))
+    (directory / CHECKPOINT).touch()
+    assert "RUNNING" not in status(home, "--wait")[1]
 
 
 def test_help_begins_with_the_commands_of_the_readme():

@@ -34,7 +34,7 @@ class FallbackContact(Record):
 
     Attributes:
         to: The references under ``notify.to``, which are relative to ``directory``.
-        command: The command that closes the drill, and shows the site's status.
+        command: The command that closes the drill, and judges the boot instead.
     """
 
     site: str

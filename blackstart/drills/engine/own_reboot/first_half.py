@@ -11,14 +11,14 @@ from blackstart.drills.engine.measurements.suites import DrillTestSuiteRunner
 from blackstart.drills.engine.own_reboot.boot_clock import read_clock_sources, read_uptime_s
 from blackstart.drills.engine.own_reboot.checkpoint import FallbackContact, RebootCheckpoint
 from blackstart.drills.engine.own_reboot.logins import read_recent_logins
-from blackstart.drills.engine.own_reboot.units import RebootUnits, unit_name
+from blackstart.drills.engine.own_reboot.units import RebootUnits
 from blackstart.drills.engine.rollback import FaultRollbackRunner
 from blackstart.drills.engine.run import DrillExecutor
 from blackstart.drills.faults.base import FaultPlan
 from blackstart.drills.faults.boot_state import BITE_WINDOW_S, try_read_boot
 from blackstart.drills.invariants.base import Invariant
 from blackstart.drills.safety.journal import REBOOTING
-from blackstart.drills.safety.open_drills import CHECKPOINT
+from blackstart.drills.safety.open_drills import CHECKPOINT, second_half_unit
 from blackstart.drills.safety.options import DrillObserver, RebootHandOver
 from blackstart.drivers.time import wait_for
 from blackstart.errors import DriverError
@@ -45,7 +45,7 @@ class FirstHalfExecutor(DrillExecutor):
         hand_over = self.drill.options.hand_over
         assert hand_over is not None
         units = RebootUnits(
-            self.site.runner, self.drill.plan.target, unit_name(self.site.inventory.site)
+            self.site.runner, self.drill.plan.target, second_half_unit(self.site.inventory.site)
         )
         try:
             self._save_checkpoint(hand_over, units.name)
@@ -90,7 +90,7 @@ class FirstHalfExecutor(DrillExecutor):
             node=units.node,
             to=inventory.notify.to if inventory.notify and run.is_published else (),
             directory=run.directory,
-            command=blackstart_command("status", inventory=run.inventory),
+            command=blackstart_command("verify", inventory=run.inventory),
         )
         units.install(self.log.directory.absolute(), boot_budget_s, contact)
         self.log.notice(

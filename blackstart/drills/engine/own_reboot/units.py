@@ -35,11 +35,6 @@ WANTS = "/etc/systemd/system/multi-user.target.wants"
 _SH = ShellScriptFile(__file__)
 
 
-def unit_name(site: str) -> str:
-    """Return the name of the unit that runs a site's second half."""
-    return f"blackstart-after-reboot-{site}.service"
-
-
 @dataclass(frozen=True, slots=True)
 class RebootUnits:
     """Installs, queries and removes the units on ``node``. Methods raise ``DriverError``."""
