@@ -37,6 +37,8 @@ from blackstart.observe.hoststate.waiting.wait_policy import RecoveryWaitPolicy
 from blackstart.observe.hoststate.waiting.waiter import HostRecoveryWaiter, boot_budget_s
 from blackstart.pace import paced
 from blackstart.runtime.directories import DRILLS, site_path
+from blackstart.runtime.echoes import LEFT_OUT
+from blackstart.runtime.redaction import without_log_lines
 from blackstart.ui.progress import NOTICE
 from blackstart.verify.verification import losses, stops
 from blackstart.verify.verification.boot_summary import judge_boot, started_late
@@ -411,6 +413,7 @@ class HostObserver:
         return read_causes(self.reader.runner, result)
 
     def _announce_loss(self, text: str, fix: str) -> None:
+        text = without_log_lines(text).replace(f": {LEFT_OUT}", "")  # the result quotes the log
         self.report(NOTICE + " ".join(text.splitlines()))
         if fix and "\n" not in fix:
             fix = for_login_of(self.reader.host, self.inventory, fix)

@@ -11,8 +11,9 @@ from blackstart.observe.hoststate.model import (
     HostState,
     ListeningPorts,
 )
+from blackstart.runtime.redaction import quote_log
 from blackstart.verify.verification.previous_boot import PreviousBoot
-from blackstart.verify.verification.reboots import UNREAD_FOR, boot_budget_s
+from blackstart.verify.verification.reboots import UNREAD_FOR, HostObserver, boot_budget_s
 from blackstart.verify.verification.stored_states import NeighbourReboot, PreRebootBaseline
 from tests.support.common.matchers import Ending
 from tests.support.invariants.drill_evidence import site
@@ -318,3 +319,10 @@ def test_reboot_summary_names_the_last_service_to_return_only_if_nothing_was_los
 ):
     found = state(**units({A: unit(age_s=990), B: unit(other)}, age_s=1000), ports=PORT)
     assert ("10s into the boot" in host.observe(found).memory.boot.summary) is is_named
+
+
+def test_early_notice_of_a_loss_leaves_its_log_line_to_the_result(host):
+    lines = []
+    observer = HostObserver(host.inventory, host, report=lines.append)
+    observer._announce_loss(f"nginx has failed: {quote_log('no such file')} (edited)", "")
+    assert lines[0].endswith("nginx has failed (edited)")
