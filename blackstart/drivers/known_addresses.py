@@ -19,7 +19,7 @@ from urllib.parse import quote
 from blackstart.drivers.timeouts import in_background
 from blackstart.model.values.ip_addresses import family
 from blackstart.runtime.directories import user_state_directory
-from blackstart.ui.output import write_atomically
+lazy from blackstart.ui.output import write_atomically
 
 LOOKUP_S = 1.5
 """How long to wait for DNS if an address is known. A later response still updates the file."""
