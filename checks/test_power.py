@@ -9,15 +9,21 @@ import pytest
 
 from blackstart.checking import FindingRootCause, Unproven, expect, value_of
 from blackstart.facts import BmcFacts, HypervisorAndBmcFacts, Inventory
+from blackstart.helpers.findings import blackstart_command
 
 pytestmark = pytest.mark.check
 
-NO_RESTORE_POLICY = FindingRootCause(
-    "power",
-    "no BMC reports whether the machines switch on when the power returns",
-    "check each machine's firmware setting, and record it: "
-    "blackstart inventory power-returns NODE --seen WHAT --until DATE",
-)
+
+def _attestation_command(machine: str) -> str:
+    return blackstart_command(f"inventory power-returns {machine} --seen WHAT --until DATE")
+
+
+def _no_restore_policy() -> FindingRootCause:
+    return FindingRootCause(
+        "power",
+        "no BMC reports whether the machines switch on when the power returns",
+        f"check each machine's firmware setting, and record it: {_attestation_command('NODE')}",
+    )
 
 
 @pytest.mark.claim(severity="warning", breaks="visibility")
@@ -104,15 +110,13 @@ def _expect_firmware_starts(machine: str, asked: BmcFacts | None, inventory: Inv
         description = f"{policy.source}: {policy.error}" if policy else f"{machine} has no BMC"
         raise Unproven(
             f"{description}; check in the firmware that the machine switches on when the power "
-            f"returns, and record that: blackstart inventory power-returns {machine} "
-            "--seen WHAT --until DATE",
-            because=(policy.because if policy else None) or NO_RESTORE_POLICY,
+            f"returns, and record that: {_attestation_command(machine)}",
+            because=(policy.because if policy else None) or _no_restore_policy(),
         )
     expect(
         attested.until >= datetime.now(UTC).date(),
         f"your confirmation that {machine} switches on by itself expired on {attested.until} "
         f"({attested.seen})",
         evidence=f"inventory: nodes.{machine}.power_returns",
-        fix="check the firmware setting again, and record it: "
-        f"blackstart inventory power-returns {machine} --seen WHAT --until DATE",
+        fix="check the firmware setting again, and record it: " + _attestation_command(machine),
     )

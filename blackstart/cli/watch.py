@@ -23,7 +23,7 @@ from blackstart.verify.automation.watch.timing import (
 )
 from blackstart.verify.automation.watch.twins import ALWAYS, POLICIES
 lazy from blackstart.cli.verify_twin import take_twin_options
-lazy from blackstart.connect.access import command_runner
+lazy from blackstart.connect.access import command_runner, runner_without_sudo
 lazy from blackstart.loader.inventory import load
 lazy from blackstart.loader.site_directory import find_site_directories
 lazy from blackstart.loader.stored import DamagedFile
@@ -334,7 +334,7 @@ def _judge_reboots_until(moment: datetime, file: Path) -> None:
 def _judge_reboots(file: Path) -> None:
     """Run the watch without twins if a host has rebooted, or its recovery is to be confirmed."""
     with suppress(BlackstartError, OSError):  # the scheduled run reports these
-        if reboots.poll_boots(load(file)):
+        if reboots.poll_boots(load(file), runner_without_sudo):
             command = module_command("blackstart", "watch", "run", f"--inventory={file}")
             run_forwarding_signals(command)
 

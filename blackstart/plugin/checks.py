@@ -114,7 +114,7 @@ class FindingsPlugin:
         self._ended += 1
         if report.failed:
             self._skip_if_accepted(item, report, found)
-        if report.failed and self._file is None:
+        if report.failed and self._file is None and not item.config.getoption("runxfail"):
             self._xfail_if_warning(report, found)
         return report
 

@@ -5,7 +5,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from uuid import uuid4
 
 import pytest
 
@@ -14,6 +13,7 @@ from blackstart.model.site.site_kind import SiteKind
 from blackstart.pace import paced
 from blackstart.plugin import settings
 from blackstart.plugin.consent_hints import use_consent, want_consent
+from blackstart.plugin.outcome import run_id_of
 from blackstart.plugin.scenarios import DRILL
 from blackstart.plugin.simulated import unsupported_command
 from blackstart.plugin.targets import is_selected_by_name
@@ -30,7 +30,6 @@ lazy from blackstart.reports.drill.previous_times import past_drills
 WAIVED = pytest.StashKey[Mapping[str, str]]()
 PENDING_REBOOT: pytest.StashKey[PendingReboot] = pytest.StashKey()
 """Why the target of a test should reboot; set with ``--if-reboot-pending``."""
-_RUN_ID = pytest.StashKey[str]()
 MAX_NAME_BYTES = 150
 """The length of a drill's directory name, without the suffixes of a test's further drills."""
 TOX_CI = "__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI"
@@ -79,12 +78,6 @@ def terms_of(item: pytest.Item, *, is_unattended: bool) -> DrillOptions:
         allow_self=config.getoption("allow_self"),
         hand_over=PytestHandOver(item) if is_resumable(item) else None,
     )
-
-
-def run_id_of(config: pytest.Config) -> str:
-    """Return the ID of this pytest run, which all workers of pytest-xdist share."""
-    shared_id = config.getoption("run_id") or getattr(config, "workerinput", {}).get("testrunuid")
-    return config.stash.setdefault(_RUN_ID, shared_id or uuid4().hex)
 
 
 def named_options(item: pytest.Item, site: str, namesakes: Iterable[pytest.Item]) -> DrillOptions:

@@ -5,6 +5,7 @@ import sys
 from collections.abc import Generator
 from dataclasses import asdict, dataclass
 from typing import Any
+from uuid import uuid4
 
 import pytest
 
@@ -24,6 +25,7 @@ HAS_RESULT = pytest.StashKey[bool]()
 IS_IDLE = pytest.StashKey[bool]()
 """Marks a run that has rightly selected no drill, because no update awaits a reboot."""
 EXIT_CODES: pytest.StashKey[ExitCodePlugin] = pytest.StashKey()
+_RUN_ID = pytest.StashKey[str]()
 _WORKER_COUNTS = "blackstart_counts"
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
 
@@ -181,3 +183,10 @@ def _drop_traceback(excinfo: pytest.ExceptionInfo[BaseException], error: BaseExc
     """Drop a trace that is not shown, because pytest would parse the source of each line."""
     excinfo.traceback = excinfo.traceback[:0]
     error.__cause__, error.__suppress_context__ = None, True
+
+
+def run_id_of(config: pytest.Config) -> str:
+    """Return the ID of this pytest run, which all workers of pytest-xdist share."""
+    shared_id = getattr(config, "workerinput", {}).get("testrunuid")
+    chosen_id = config.getoption("run_id", None) or shared_id or uuid4().hex
+    return config.stash.setdefault(_RUN_ID, chosen_id)

@@ -14,7 +14,7 @@ lazy from allure_pytest.listener import AllureListener
 
 from blackstart.model.site.site_kind import SiteKind
 from blackstart.plugin.display import LOG, is_brief, will_run
-from blackstart.plugin.outcome import IS_IDLE
+from blackstart.plugin.outcome import IS_IDLE, run_id_of
 from blackstart.runtime.directories import (
     ALLURE_RESULTS,
     DRILL_LOG,
@@ -27,7 +27,6 @@ from blackstart.runtime.directories import (
 from blackstart.runtime.shipped import resolve_shipped
 lazy from blackstart.loader.site_directory import find_project_results
 lazy from blackstart.model.site.inventory import Inventory
-lazy from blackstart.plugin.drill_options import run_id_of
 lazy from blackstart.reports.drill.allure_logger import MaskingFileLogger
 lazy from blackstart.reports.drill.allure_program import allure_cli_path, cache_directory
 lazy from blackstart.verify.automation.drill_run import DrillRun

@@ -6,6 +6,7 @@ pvesh's client, checks, guards and comparisons are those of a real run.
 
 import copy
 import random
+import shlex
 import sys
 import time
 from types import SimpleNamespace
@@ -278,5 +279,6 @@ def test_the_printed_tolerance_lifts_the_refusal(lab_of):
     hung(lab, "web")
     less = {**lab.document, "guests": {}}
     _, reason = drill(less, "pve1")
-    entry = reason.split("`")[1].replace("DATE", "2099-12-31")
-    assert drill({**less, **yaml.safe_load(entry)}, "pve1")[0] == "pass"
+    path = shlex.split(reason.partition("inventory tolerate ")[2].partition(" --")[0])[0]
+    entry = {"path": path, "reason": "known", "until": "2099-12-31"}
+    assert drill({**less, "tolerate": [entry]}, "pve1")[0] == "pass"

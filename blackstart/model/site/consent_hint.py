@@ -78,14 +78,14 @@ def accept_command(
     check: str, target: str, items: Iterable[str] = (), term: timedelta = EXCEPTION_TERM
 ) -> str:
     """Return the command that accepts a finding, or only these of its items, for a while."""
-    return _exception_command(term, "accept", check, target, *(f"--item={item}" for item in items))
+    finding = shlex.join([check, target, *(f"--item={item}" for item in items)])
+    until = datetime.now(UTC).date() + term
+    return blackstart_command(f"inventory accept {finding} --reason known --until {until}")
 
 
 def tolerate_command(path: str) -> str:
     """Return the command that tolerates a loss for a month."""
-    return _exception_command(EXCEPTION_TERM, "tolerate", path)
-
-
-def _exception_command(term: timedelta, *arguments: str) -> str:
-    until = datetime.now(UTC).date() + term
-    return blackstart_command(f"inventory {shlex.join(arguments)} --reason known --until {until}")
+    until = datetime.now(UTC).date() + EXCEPTION_TERM
+    return blackstart_command(
+        f"inventory tolerate {shlex.quote(path)} --reason known --until {until}"
+    )

@@ -15,7 +15,7 @@ if [ -e @MARKER@ ]; then
 fi
 # This is the rule of `dnf needs-restarting -r`, which may be missing, and writes logs and caches.
 if command -v dnf >/dev/null; then
-    booted=$(sed -n 's/^btime //p' /proc/stat)
+    booted=$(grep '^btime ' /proc/stat | cut -d ' ' -f 2)
     rpm -q --qf '%{INSTALLTIME} package %{NAME} %{VERSION}-%{RELEASE}\n' kernel kernel-rt glibc \
         linux-firmware microcode_ctl systemd dbus dbus-broker dbus-daemon \
         $(cat /etc/dnf/plugins/needs-restarting.d/*.conf 2>/dev/null) |

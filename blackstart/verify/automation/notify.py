@@ -159,11 +159,12 @@ def _describe_next_steps(
     """Say whether later runs are refused, and how to resume them."""
     if not recorded or inventory.rack is not None:
         return []
-    status, subject = read_site_status(inventory, drills), f"The schedule {name}"
+    status = read_site_status(inventory, drills)
+    subject = f"The schedule {name}" if name else "The drill"
     obstacles = [*find_obstacles(status, recorded, name or "")]
     is_refused = any(drill.end_entry and drill.end_entry.data.get("refused") for drill in recorded)
-    if not name:
-        return [shorten(with_absolute_paths(f"  {text}"), None) for text in obstacles]
+    if not name and (is_refused or not obstacles):
+        return []
     if is_refused:  # the refusal has its own remedies
         retry = blackstart_command(f"schedule run {name}")
         return [

@@ -38,6 +38,7 @@ ALLOWED: dict[str, str] = {
     "journalctl": r"(?!.*--(rotate|vacuum|flush|sync|setup|update|relinquish))" + ANY,
     "systemctl": r"(cat|get-default|is-\S+|list-\S+|show|status)( .*)?",
     "dpkg-query": r"-[WS] .*",
+    "rpm": r"-q --qf .*",
     "dpkg-deb": r"--(ctrl|fsys)-tarfile \S+",  # to standard output
     "apt-cache": rf"{NO_CACHE} (-o \S+ )*(policy|show) .*",
     "timedatectl": r"show( .*)?",

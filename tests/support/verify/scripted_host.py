@@ -177,6 +177,10 @@ class Home:
         command = re.search(r"blackstart (findings close .*)", output)[1]
         assert self.run(command, named=True).exit_code == 0
 
+    def accept_as_printed(self, output):
+        command = re.search(r"blackstart (inventory accept .*)", output)[1]
+        assert self.run(command, named=True).exit_code == 0
+
     def watch(self):
         """Run the watch, and return the text of its notification."""
         message = run_watch(WatchOptions(self.file), lambda _: {}).notification

@@ -29,7 +29,7 @@ def check(pytester: pytest.Pytester, facts: str, name: str, **changes: Any) -> p
     checks = (ROOT / "checks" / "test_addresses.py").read_text()
     pytester.path.joinpath("test_addresses.py").write_text(checks)
     pytester.syspathinsert(ROOT)
-    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-k", name)
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "--runxfail", "-k", name)
 
 
 def test_address_checks_pass_when_dhcp_dns_and_guests_agree_on_every_ip(

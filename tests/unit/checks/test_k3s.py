@@ -30,7 +30,7 @@ def check(
     pytester.makeconftest(CONFTEST.format(text=json.dumps(facts)))
     source = Path(ROOT / "checks" / "test_k3s.py").read_text()
     pytester.path.joinpath("test_k3s.py").write_text(source)
-    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs", "--runxfail")
 
 
 def test_k3s_checks_pass_for_servers_declared_by_name_or_address(pytester: pytest.Pytester) -> None:

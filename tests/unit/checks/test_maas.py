@@ -36,7 +36,7 @@ def check(
     pytester.makeconftest(CONFTEST.format(text=json.dumps(facts)))
     source = Path(ROOT / "checks" / "test_maas.py").read_text()
     pytester.path.joinpath("test_maas.py").write_text(source)
-    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs")
+    return inline_pytest.run(pytester, "--inventory", "lab.yaml", "-rs", "--runxfail")
 
 
 def test_maas_checks_pass_on_a_healthy_maas(pytester: pytest.Pytester) -> None:

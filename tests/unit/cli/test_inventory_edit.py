@@ -312,15 +312,14 @@ def test_printed_command_accepts_an_item_with_special_characters(file, item):
 
 
 def test_entry_is_renewed_in_place_and_the_others_keep_their_comments(file):
-    others = "  - path: hosts/a  # mine\n    reason: old\n    until: 2020-01-01\n"
-    file.write_text(
-        f"{SITE}tolerate:\n{others}  - {{path: hosts/b, reason: old, until: 2020-01-01}}\n"
-    )
-    run(file, "tolerate", "hosts/b", "hosts/*", "--reason", "new: yes", *UNTIL)
+    others = "  - path: hosts/nas/units/a  # mine\n    reason: old\n    until: 2020-01-01\n"
+    expired = "  - {path: hosts/nas/units/b, reason: old, until: 2020-01-01}\n"
+    file.write_text(f"{SITE}tolerate:\n{others}{expired}")
+    run(file, "tolerate", "hosts/nas/units/b", "hosts/*", "--reason", "new: yes", *UNTIL)
     entries = [(entry.path, entry.reason, entry.until.year) for entry in load(file).tolerate]
     assert entries == [
-        ("hosts/a", "old", 2020),
-        ("hosts/b", "new: yes", 2099),
+        ("hosts/nas/units/a", "old", 2020),
+        ("hosts/nas/units/b", "new: yes", 2099),
         ("hosts/*", "new: yes", 2099),
     ]
     assert others in file.read_text()
@@ -344,7 +343,7 @@ def test_power_returns_is_recorded_and_renewed(file):
         ("power-returns", "vm", "--seen=yes", *UNTIL),
         ("accept", "Not A Check", "nas", "--reason=known", *UNTIL),
         ("accept", "some_check", "nas", "--reason= ", *UNTIL),
-        ("tolerate", "hosts/a", "--reason=known", "--until=2020-01-01"),
+        ("tolerate", "hosts/nas/units/a", "--reason=known", "--until=2020-01-01"),
         ("tolerate", "nowhere/a", "--reason=known", *UNTIL),
     ],
 )

@@ -30,7 +30,9 @@ def home(tmp_path, monkeypatch):
     """A site with the schedule ``weekly``, which starts all of its drills."""
     begin = drill_directory._begin
     monkeypatch.setattr(
-        drill_directory, "_begin", lambda story: begin(story) | {"schedule": "weekly"}
+        drill_directory,
+        "_begin",
+        lambda story: begin(story) | {"schedule": "weekly", "run_id": story.node},
     )
     monkeypatch.setattr(systemd, "unit_directory", lambda: tmp_path)
     monkeypatch.setattr(
@@ -74,7 +76,7 @@ def notification(home, monkeypatch, *arguments):
 def test_healthy_site_fits_in_twelve_lines_without_a_read(home):
     home.run("verify")
     for number in range(20):
-        make(home.path / DRILLS, Story(node=f"app{number}"), 30 + number)
+        make(home.path / DRILLS, Story(node=f"app{number}"), 0)
     for _ in range(3):
         home.drill()
     home.reachable, reads = False, home.reads

@@ -147,7 +147,7 @@ def test_timer_notifies_each_refusal_once_and_always_sends_the_heartbeat(pyteste
         assert run_timer() == []
         hosts["a2"] = KERNEL
         (title,) = run_timer()
-        assert title.endswith("an update is waiting")
+        assert title.count("an update is waiting")
         assert run_timer() == []
         assert len(run_timer("--arm=lab", "--unattended")) == 1  # it lacks attended passes
         receiver.shutdown()

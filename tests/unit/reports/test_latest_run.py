@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from blackstart.plugin.drill_options import _run_id
+from blackstart.plugin.outcome import run_id_of
 from blackstart.reports.drill import overview
 from blackstart.reports.drill.allure_results import write_result
 from blackstart.reports.drill.contents import load_report_contents
@@ -74,9 +74,10 @@ def test_consecutive_drills_without_a_run_id_are_one_run(
 
 def test_xdist_workers_share_the_run_id():
     workers = [
-        SimpleNamespace(stash=pytest.Stash(), workerinput={"testrunuid": "1f"}) for _ in range(2)
+        SimpleNamespace(stash=pytest.Stash(), workerinput={"testrunuid": "1f"}, getoption={}.get)
+        for _ in range(2)
     ]
-    assert [*map(_run_id, workers)] == ["1f", "1f"]
+    assert [*map(run_id_of, workers)] == ["1f", "1f"]
 
 
 @pytest.mark.extended

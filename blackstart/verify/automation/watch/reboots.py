@@ -2,14 +2,14 @@
 
 import time
 from collections import Counter
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import AbstractContextManager, suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
 from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 
-from blackstart.connect.access import runner_without_sudo
 from blackstart.drills.safety.site_lock import is_drill_running
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.base import CommandRunner
@@ -105,7 +105,9 @@ def detector_file(site: str) -> Path:
     return site_path(WATCH) / f"{site}.poll"
 
 
-def poll_boots(inventory: Inventory) -> bool:
+def poll_boots(
+    inventory: Inventory, connect: Callable[[Inventory], AbstractContextManager[CommandRunner]]
+) -> bool:
     """Return whether the watch should run now. Raises ``BlackstartError`` or ``OSError``.
 
     A drill judges its own boot, and that of this machine is followed by its second half.
@@ -119,7 +121,7 @@ def poll_boots(inventory: Inventory) -> bool:
     with suppress(OSError, ValidationError):
         detector = RebootDetector.model_validate_json(file.read_bytes())
     counts = detector.model_dump_json()
-    with runner_without_sudo(inventory) as runner:
+    with connect(inventory) as runner:
         is_needed = detector.needs_run(inventory, runner)
     if detector.model_dump_json() != counts:
         private_directory(file.parent)

@@ -1,11 +1,9 @@
 """The owner's monitors in ``verify`` and in the site's record."""
 
-import re
 from math import inf
 from types import SimpleNamespace
 
 import pytest
-from ruamel.yaml import YAML
 
 from blackstart.model.results.monitor_results import INVARIANT, STEP, MonitoringComparison
 from blackstart.model.results.verdict import Judgement
@@ -59,7 +57,7 @@ def test_only_a_firing_critical_alert_blocks_and_is_accepted_alone(home):
     ]
     output = expect(home, BEFORE, 1, "the critical alert Disk")
     expect(home, "verify", 0)
-    home.declare(accept=[YAML(typ="base", pure=True).load(re.search(r"\{check: .*\}", output)[0])])
+    home.accept_as_printed(output)
     expect(home, BEFORE, 0)
     home.stack.rules[1].severity = "critical"
     expect(home, BEFORE, 1, "the critical alert Minor")

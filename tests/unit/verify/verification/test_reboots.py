@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from blackstart.connect.access import runner_without_sudo
 from blackstart.drills.safety.site_lock import hold_site_lock
 from blackstart.drills.safety.state_directory import machine_directory
 from blackstart.drivers.time import SystemClock
@@ -91,7 +92,7 @@ def test_verify_does_not_read_host_state_without_root(home):
 def test_polls_share_their_counts_until_the_next_scheduled_run(home):
     home.watch()
     home.reboot()
-    polls = [poll_boots(load(home.file)) for _ in range(MOST_RUNS + 1)]
+    polls = [poll_boots(load(home.file), runner_without_sudo) for _ in range(MOST_RUNS + 1)]
     assert polls == [True] * MOST_RUNS + [False]
     run_watch(WatchOptions(home.file, "04:30"), lambda _: {})
     assert not detector_file("rack").exists()
@@ -101,8 +102,8 @@ def test_poll_leaves_a_boot_to_the_drill_that_is_running(home):
     home.watch()
     home.reboot()
     with hold_site_lock("rack", "test_node_reboot", SystemClock(), machine_directory()):
-        assert not poll_boots(load(home.file))
-    assert poll_boots(load(home.file))
+        assert not poll_boots(load(home.file), runner_without_sudo)
+    assert poll_boots(load(home.file), runner_without_sudo)
 
 
 def test_detected_reboot_triggers_verification_until_a_run_has_evaluated_it(home):

@@ -11,7 +11,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from ruamel.yaml import YAML
 
 from blackstart.checking import expect
 from blackstart.checking.accepted_failures import deferring_accepted, omit_accepted_unless_all
@@ -134,10 +133,7 @@ def test_verify_is_no_go_while_a_service_in_the_inventory_is_down(home):
 
 def test_suggested_risk_acceptance_entry_suppresses_only_the_unit_that_it_names(home):
     home.disabled.add(PHOTOS)
-    (entry,) = YAML(typ="base", pure=True).load(
-        re.search(r"accept: (- .*)", home.run("verify").output)[1]
-    )
-    home.declare(accept=[entry])
+    home.accept_as_printed(home.run("verify").output)
     assert home.run("verify").exit_code == 0
     home.disabled.add(NGINX)
     assert home.run("verify").exit_code == 1

@@ -314,7 +314,7 @@ def test_explain_suggests_exempting_the_check_only_if_the_finding_cannot_be_allo
 ):
     stored = {"verdict": "fail", "check": "twin_runs_units", "target": "nas", "claim": ""}
     stored |= {"evidence": [], "path": path, "breaks": "boot", "severity": "critical"}
-    assert ("accept:" in dict(explain_finding(stored, "today"))) is is_offered
+    assert ("accept" in dict(explain_finding(stored, "today"))) is is_offered
 
 
 def test_verify_json_has_the_exact_start_time_and_the_result_time_in_whole_seconds(home):
