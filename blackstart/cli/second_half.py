@@ -1,10 +1,11 @@
 """The program that finishes and publishes a reboot drill of this machine after the boot.
 
     python -m blackstart.cli.second_half DRILL_DIRECTORY
+    python -m blackstart.cli.second_half --killed SIGNAL
     python -m blackstart.cli.second_half --close DRILL_DIRECTORY
     python -m blackstart.cli.second_half --check INVENTORY
 
-Only blackstart starts it: from the drill's unit, the next command, and the guard, respectively.
+Only blackstart starts it: the first two from the drill's unit, then the next command and the guard.
 It is not armed, and cannot inject a fault.
 """
 
@@ -214,6 +215,8 @@ def check(inventory_file: Path) -> None:
 
 def main(arguments: list[str]) -> None:
     """Run the program; see the module's docstring."""
+    if arguments[0] == "--killed":
+        _report_failure(f"blackstart was killed by SIG{arguments[-1]}")
     try:
         with signals_as_interrupts():
             action = {"--check": check, "--close": close_if_abandoned}.get(arguments[0], finish)

@@ -284,3 +284,14 @@ def test_record_has_the_cause_that_kept_the_second_half_from_judging(host):
     attempt = read_only_attempt(host)
     assert (attempt["verdict"], "stie" in attempt["reason"]) == ("unproven", True)
     assert host.console(LEFTOVERS).check() == ""
+
+
+def test_second_half_that_is_killed_leaves_its_cause(host):
+    run_first_half(host)
+    host.boot()
+    wait_until(host, "grep -q drill.resumed /srv/site/reports/drills/*/journal.jsonl")
+    host.console(f"systemctl kill --kill-whom=main --signal=KILL {UNIT}").check()
+    wait_until(host, f"! test -e /run/systemd/system/{UNIT}")
+
+    attempt = read_only_attempt(host)
+    assert (attempt["verdict"], "SIGKILL" in attempt["reason"]) == ("unproven", True)

@@ -94,6 +94,12 @@ def test_message_says_that_the_server_is_up_and_why(drill, sent, monkeypatch, sp
     assert (cause in message.body, message.is_urgent) == (True, True)
 
 
+def test_kill_is_reported(drill, sent):
+    with pytest.raises(SystemExit):
+        second_half.main(["--killed", "ILL"])
+    assert "SIGILL" in sent[0][1].body
+
+
 def test_stored_drill_needs_no_such_message(drill, sent):
     second_half.main([str(drill)])
     assert (sent, (drill / "summary.json").exists()) == ([], True)

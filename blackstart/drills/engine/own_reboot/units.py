@@ -107,6 +107,10 @@ class RebootUnits:
             f"|| timeout {boot_budget_s:.0f} systemctl is-system-running --wait; "
             f"exec {shlex.join(module_command(SECOND_HALF, str(directory)))}"
         )
+        report_kill = (
+            "case $EXIT_CODE in killed | dumped) exec "
+            f'{shlex.join(module_command(SECOND_HALF, "--killed"))} "$EXIT_STATUS" ;; esac'
+        )
         environment = second_half_environment() | {CONTACT_VARIABLE: contact.model_dump_json()}
         variables = (f"{name}={value}" for name, value in environment.items())
         return f"""\
@@ -120,6 +124,7 @@ Before=shutdown.target
 [Service]
 ExecStartPre=+/bin/sh -c {quote_argument(remove)}
 ExecStart=-/bin/sh -c {quote_argument(start)}
+ExecStopPost=-/bin/sh -c {quote_argument(report_kill)}
 ExecStopPost=+/bin/rm -f /run/systemd/system/{self.name}
 SyslogIdentifier=blackstart
 KillMode=mixed
