@@ -89,7 +89,8 @@ def _add_entries(
     with locked_for_editing(file):
         load_editable(file)
         content = file.read_bytes()
-        entries = [*(section(read_yaml(decode(content)).data).get(key) or ())]
+        stored = section(read_yaml(decode(content)).data).get(key)
+        entries = [*stored] if isinstance(stored, list) else []
         for subject in subjects:
             matches = (
                 index
