@@ -114,6 +114,7 @@ def test_every_command_runs_against_a_real_host(host, tmp_path):  # noqa: F811
     run("rehearse pages --arm lab", "PASS")
     run("recover", "no open faults")
     run("history", "test_website_is_stopped[box]")
+    run("status", "test_website_is_stopped[box]: passed", ANY_DECISION)
     run("report", "index.html")
     run(f"evidence make {drill} -o drill.zip", "drill.zip")
     run("evidence verify drill.zip", "intact")

@@ -57,7 +57,7 @@ def test_stopped_service_is_restored_and_its_outage_is_measured(host, tmp_path):
     assert shell(host, "find /run /etc/systemd /var/lib -name '*blackstart*'") == ""
 
 
-def test_restart_takes_at_most_four_state_reads_and_39_commands(host, tmp_path):
+def test_restart_takes_at_most_four_state_reads_and_42_commands(host, tmp_path):
     inventory = tmp_path / "site.yaml"
     consent = inventory.read_text().replace(
         "service-stop: {", "service-restart: {units: [website], "
@@ -76,4 +76,4 @@ def test_restart_takes_at_most_four_state_reads_and_39_commands(host, tmp_path):
     probes = sum(" sh -c true;" in command for command in commands) - 1  # the first tests the login
     print(f"{len(commands)} commands, of which {leases} for the lease and {probes} probes")
     assert 3 <= sum("@@report" in command for command in commands) <= 4  # runs of the agent
-    assert len(commands) - leases - probes <= 39
+    assert len(commands) - leases - probes <= 42  # three look for removed services, once in a run

@@ -56,7 +56,8 @@ def test_systemd_timer_starts_a_scheduled_drill_unattended(host: Machine) -> Non
     assert last_run.endswith(": unproven"), said
     assert advice.endswith(": journalctl -u blackstart-soon -n 30")
     assert said.startswith("soon: lab, *:*:0/20; next ")
-    assert blackstart(host, added)[0] == 2, "the name is taken"
+    assert blackstart(host, added.replace("*:*:0/20", "monthly"))[0] == 0
+    assert blackstart(host, "list")[1].startswith("soon: lab, monthly; next ")
     removed = "removed the schedule soon; the inventory keeps its consents\n"
     assert blackstart(host, "remove soon") == (0, removed)
     assert blackstart(host, "list")[1].startswith("there is no schedule")
