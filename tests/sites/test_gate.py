@@ -15,6 +15,7 @@ from blackstart.plugin.gate import DrillGate
 from blackstart.plugin.together import parameter_names
 from blackstart.reports.findings.tracked_finding import run_of_verify
 from blackstart.reports.findings.update import save_findings
+from blackstart.runtime import invocation
 from blackstart.verify.verification.gate import SERVICE_CHECKS
 from tests.support.sites import site_loader
 from tests.support.sites.site_checks import checked
@@ -68,6 +69,8 @@ def run_gate(site, *plans, drills=None, **options):
 @pytest.mark.parametrize("path", site_loader.SITES, ids=lambda path: path.name)
 def test_gate_has_the_critical_results_of_verify(path, site_with, pytester, monkeypatch):
     monkeypatch.setattr(wiring, "connect", lambda *_, **__: site_loader.connect(path))
+    # Only verify runs with --inventory, which printed commands repeat.
+    monkeypatch.setitem(invocation.TAKEN_BY, "inventory", frozenset())
     site, cache = site_with(path.name), {}
 
     results = [run_gate(site, reboot(node), plan_cache=cache) for node in site.inventory.nodes]
